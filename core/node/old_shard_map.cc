@@ -10,10 +10,15 @@ namespace mneme::node {
 
 namespace {
 
+// Only tests set a lower Config::cluster_version, with which they make an old cluster.
+uint32_t needed_version(const LocalNode& local) {
+  return std::min(kLeastPeerClusterVersion, local.config.cluster_version);
+}
+
 Result<void> refuse_old_peers(const LocalNode& local) {
   for (const auto& [id, node] : local.map.map().nodes()) {
     const uint32_t version = local.peers.liveness.cluster_version_of(id);
-    if (version == 0 || version >= kLeastPeerClusterVersion || node.state == shard::NodeState::kRemoved) continue;
+    if (version == 0 || version >= needed_version(local) || node.state == shard::NodeState::kRemoved) continue;
     return fail(ErrorCode::kUnsupported,
                 fmt::format("node {} agrees only to cluster version {}, and this release needs {}; restart all nodes "
                             "without --cluster-version, and upgrade them when the cluster version has risen",
@@ -44,11 +49,11 @@ Result<void> listen_for_old_peers(const LocalNode& local) {
 
 Result<void> raise_old_map(const LocalNode& local, Reconciler& reconciler) {
   env::Clock& clock = local.env.clock;
-  const uint32_t wanted = std::min(kLeastPeerClusterVersion, local.config.cluster_version);
   for (Instant warn_at = clock.now() + local.config.request_timeout; is_old(local.map.map());) {
     TRY(refuse_old_peers(local));
     const uint64_t version = local.map.version();
-    (void)reconciler.tell({shard::RaiseClusterVersion{wanted}}, clock.now() + local.config.election_timeout);
+    (void)reconciler.tell({shard::RaiseClusterVersion{needed_version(local)}},
+                          clock.now() + local.config.election_timeout);
     local.map.wait_for_change(version, clock.now() + local.config.heartbeat_interval);
     if (clock.now() < warn_at || !is_old(local.map.map())) continue;
     warn_at = kNever;

@@ -13,7 +13,7 @@ namespace {
 
 bool shows_version(Cluster& cluster, uint64_t node, uint32_t version) {
   const auto reply = cluster.try_to_ask(node, {"INFO", "consensus"});
-  return reply && reply->text.contains(fmt::format("cluster_version:{}\r\n", version));
+  return reply && reply->text.contains(fmt::format("\ncluster_version:{}\r\n", version));
 }
 
 void stop(Cluster& cluster, uint64_t node) {
@@ -80,26 +80,15 @@ TEST_CASE("a node ends if a peer agrees only to a version that is too old", "[no
 }
 
 TEST_CASE("a lost node does not keep an old shard map from being raised", "[node]") {
-  // The founders create their directories as an older release did, but different secrets keep them from founding yet.
-  Cluster cluster([](Config& config) {
-    if (!config.id) return;
-    config.cluster_version = kLeastPeerClusterVersion - 1;
-    if (config.id != NodeId(1)) config.secrets = {fmt::format("secret of node {}", config.id.value)};
-  });
+  constexpr uint32_t kOld = kLeastPeerClusterVersion - 1;
+  Cluster cluster([](Config& config) { config.cluster_version = kOld; });
   cluster.run([&] {
-    cluster.sleep(1s);
-    for (const uint64_t node : {1, 2, 3}) {
+    for (const uint64_t node : {1, 2, 3})
+      REQUIRE(cluster.within(30, [&] { return shows_version(cluster, node, kOld); }));
+    for (const uint64_t node : {4, 3, 2, 1}) {
       stop(cluster, node);
       cluster.config(node).cluster_version = kClusterVersion;
-      cluster.config(node).secrets = cluster.config(4).secrets;
     }
-    cluster.in_world([&] {
-      for (const uint64_t node : {1, 2, 3}) cluster.boot(node);
-    });
-    while (!shows_version(cluster, 1, 1) || !shows_version(cluster, 2, 1)) cluster.sleep(1ms);
-    cluster.sleep(100ms);  // the nodes create their logs, but elect no leader yet
-    REQUIRE(shows_version(cluster, 1, 1));
-    for (const uint64_t node : {3, 2, 1}) stop(cluster, node);
     cluster.in_world([&] { cluster.boot(1); });
     cluster.sleep(10s);
     CHECK(Talker(cluster, 1).ask("SET k v").starts_with("LOADING"));

@@ -77,8 +77,8 @@ TEST_CASE("a node refuses a peer with another processor architecture", "[node]")
     cluster.on_client([&](Env& env) {
       const protocol::Greeting other{.processor = protocol::kOwnProcessor == kArm ? kX86 : kArm};
       CHECK(protocol::decode_refusal(answer_to(env, 1, encode(other))).value().contains("processor architectures"));
-      const protocol::Greeting released{.max_version = 5, .processor = kUnknown};
-      CHECK(protocol::decode_greeting(answer_to(env, 1, encode(released))).has_value());
+      const protocol::Greeting of_bb8e799{.min_version = 5, .max_version = 5, .processor = kUnknown};
+      CHECK(protocol::decode_refusal(answer_to(env, 1, encode(of_bb8e799))).value().contains("you speak 5 to 5"));
     });
   });
 }
