@@ -71,7 +71,7 @@ class Caller {
     if (!bytes || bytes->starts_with("-UNCERTAIN") || (may_lose_session && bytes->starts_with("-EXPIRED")))
       return fail(ErrorCode::kTimeout, told());
     if (is_temporary_error(*bytes)) return fail(ErrorCode::kUnavailable, told());
-    if (is_refusal_for_space(*bytes)) return fail(ErrorCode::kNoSpace, told());
+    if (is_refusal_for_space(request, *bytes)) return fail(ErrorCode::kNoSpace, told());
     Result<protocol::Reply> parsed = protocol::parse_reply(*bytes);
     if (!parsed) return corrupt("{} -> {}", request, parsed.error().message);
     protocol::Reply reply = std::move(*parsed);
@@ -94,7 +94,9 @@ class Caller {
   bool may_lose_session = false;  // If set, EXPIRED is no violation, but leaves the outcome unknown.
 
  private:
-  bool is_refusal_for_space(std::string_view reply) const {
+  bool is_refusal_for_space(std::string_view request, std::string_view reply) const {
+    // During an upgrade, this refuses an index for which a node of the last release would lack the memory.
+    if (request == "FT.CREATE" && reply.starts_with("-ERR this command needs cluster version")) return may_lack_memory;
     return (reply.starts_with("-OOM") || reply.starts_with("-EXECABORT")) &&
            reply.contains(may_lack_memory ? "OOM " : "OOM disk full");
   }
