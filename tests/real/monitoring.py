@@ -14,7 +14,7 @@ from urllib.parse import urlencode
 
 import harness
 from admin_port import add_admin_ports, get, wait_for_readiness
-from digests import make_odd
+from replica_divergence import make_odd
 from harness import Cluster, Connection, Node, require, wait_until
 
 ROOT = Path(__file__).resolve().parents[2]

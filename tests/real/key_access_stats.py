@@ -1,0 +1,133 @@
+#!/usr/bin/python3
+"""Tests CLIENT NO-TOUCH, OBJECT IDLETIME and OBJECT FREQ through all nodes of a cluster.
+
+usage: key_access_stats.py MNEME [PART...]
+"""
+import os
+import time
+
+import harness
+from harness import require, wait_until
+from migration import Client
+
+HOUR = 3600
+
+
+def untouching(port, *setup):
+    client = Client(port, 60)
+    client.call_all([["CLIENT", "NO-TOUCH", "ON"], *setup])
+    return client
+
+
+def set_policy(clients, policy):
+    clients[0].call("CONFIG", "SET", "maxmemory-policy", policy)
+    for client in clients:
+        wait_until(lambda: client.call("CONFIG", "GET", "maxmemory-policy")[1] == policy.encode(), 30, policy)
+
+
+def ways_to_use(key):
+    """Pipelines that use the key. With several shards, some go through a coordinator."""
+    others = [f"other:{n}" for n in range(6)]
+    return ([["GET", key]], [["STRLEN", key]], [["SET", key, "new"]], [["APPEND", key, "x"]], [["EXPIRE", key, 9999]],
+            [["MGET", key, *others]], [["MSET", key, "x", *(word for other in others for word in (other, "x"))]],
+            [["MULTI"], ["GET", key], ["EXEC"]],
+            [["MULTI"], ["GET", key], *(["SET", other, "x"] for other in others), ["EXEC"]],
+            [["EVAL", "return redis.call('GET', KEYS[1])", 1, key]],
+            [["EVAL", "return redis.call('APPEND', KEYS[1], 'x')", 1, key]])
+
+
+def idle_times(cluster):
+    clients = [Client(port, 60) for port in cluster.ports]
+    first = clients[0]
+    began = time.monotonic()
+    first.call("SET", "key", "value")
+    payload = first.call("DUMP", "key")
+    time.sleep(1.1)
+    for client in clients:
+        require(1 <= client.call("OBJECT", "IDLETIME", "key") <= time.monotonic() - began + 1,
+                "the idle time grows, also without a policy")
+        require(client.call("OBJECT", "IDLETIME", "absent") is None, "a missing key has none")
+        require(b"LFU maxmemory policy is not selected" in client.ask("OBJECT", "FREQ", "key"), "FREQ needs LFU")
+
+    def is_used_by(client, pipeline):
+        first.call("RESTORE", "key", 0, payload, "REPLACE", "IDLETIME", HOUR)
+        wait_until(lambda: harness.replicas_agree(cluster.nodes), 30, "all replicas have applied RESTORE")
+        client.call_all(pipeline)
+        wait_until(lambda: harness.replicas_agree(cluster.nodes), 30, "all replicas have applied the pipeline")
+        answers = {asked.call("OBJECT", "IDLETIME", "key") < HOUR for asked in clients}
+        require(len(answers) == 1, f"all nodes agree after {pipeline}")
+        return answers.pop()
+
+    for port, client in zip(cluster.ports, clients):
+        quiet = untouching(port)
+        require(b" flags=T " in quiet.call("CLIENT", "INFO"), "CLIENT INFO shows NO-TOUCH")
+        for pipeline in ways_to_use("key"):
+            require(not is_used_by(quiet, pipeline), f"with NO-TOUCH, {pipeline} leaves the idle time")
+            require(is_used_by(client, pipeline), f"{pipeline} uses the key")
+        require(not is_used_by(untouching(port, ["READONLY"]), [["GET", "key"]]), "so does a read from a follower")
+        looks = [[name, "key"] for name in ("EXISTS", "TYPE", "TTL", "PEXPIRETIME", "WATCH")]
+        looks += [["UNWATCH"], ["OBJECT", "ENCODING", "key"], ["MEMORY", "USAGE", "key"], ["SCAN", 0, "TYPE", "string"],
+                  ["SELECT", 1], ["SET", "key", "another"], ["SELECT", 0]]
+        require(not is_used_by(client, looks), "a look at a key is no use of it")
+        asking = ["OBJECT", "IDLETIME", "key"]
+        before, _, after = client.call_all([asking, ["GET", "key"], asking])
+        require(before >= HOUR > after, f"a pipeline sees its own uses in order: {before}, {after}")
+        require(is_used_by(quiet, [["TOUCH", "key"]]), "TOUCH counts also with NO-TOUCH")
+        require(is_used_by(quiet, [["DEL", "key"], ["SET", "key", "new"]]), "so does a creation")
+        require(is_used_by(quiet, [["RESET"], ["GET", "key"]]), "RESET ends NO-TOUCH")
+        require(b"not allowed from script" in client.ask("EVAL", "return redis.call('OBJECT', 'IDLETIME', 'key')", 0),
+                "a script gets an error instead of a wrong time")
+
+
+def frequencies(cluster):
+    clients = [Client(port, 60) for port in cluster.ports]
+    set_policy(clients, "allkeys-lfu")
+
+    def seen(key):
+        return {client.call("OBJECT", "FREQ", key) for client in clients}
+
+    clients[0].call_all([["SET", key, 0] for key in ("new", "read", "written", "swept")])
+    for port, client in zip(cluster.ports, clients):
+        client.call_all([["READONLY"], *[["GET", "read"]] * 350, *[["INCR", "written"]] * 35])
+        untouching(port).call_all([["GET", "swept"], ["INCR", "swept"]] * 50)
+        require(b"idle time not tracked" in client.ask("OBJECT", "IDLETIME", "new"), "IDLETIME is refused under LFU")
+    require(seen("new") == seen("swept") == {5}, "a new key has 5, and NO-TOUCH leaves that")
+    # The counts may have halved meanwhile. Valkey has about 10 after 100 uses, and about 19 after 1,000.
+    require(seen("written") <= {8, 9, 10, 11} and seen("read") <= set(range(15, 20)),
+            f"uses on all nodes add up: {seen('written')}, {seen('read')}")
+    clients[1].call("RESTORE", "restored", 0, clients[1].call("DUMP", "new"), "FREQ", 100)
+    # The leader notes the count, and a follower may reply before the leader has applied the command.
+    wait_until(lambda: harness.replicas_agree(cluster.nodes), 30, "all replicas have the key")
+    require(70 < min(seen("restored")), f"RESTORE sets the frequency: {seen('restored')}")
+
+
+def a_sweep_spares_hot_keys(cluster):
+    clients = [Client(port, 60) for port in cluster.ports]
+    writer = clients[0]
+    writer.call("FLUSHALL")
+    set_policy(clients, "allkeys-lru")
+    hot, cold = [f"hot:{n}" for n in range(400)], [f"cold:{n}" for n in range(2000)]
+    writer.call_all([["SET", key, os.urandom(500)] for key in hot + cold])
+    wait_until(lambda: harness.replicas_agree(cluster.nodes), 30, "all replicas have the keys")
+    time.sleep(0.05)
+    clients[1].call_all([["GET", key] for key in hot])
+    time.sleep(0.05)
+    for port in cluster.ports:
+        untouching(port).call_all([["GET", key] for key in cold])
+    writer.call("CONFIG", "SET", "max-data", 1000 * 640)
+    wait_until(lambda: writer.call("DBSIZE") <= 1100, 60, "the keys fit the bound")
+    left = writer.call("EXISTS", *hot)
+    require(left >= 380, f"{left} of 400 hot keys are left")
+
+
+def test(binary, arguments):
+    for shards in 1, 3:
+        cluster = harness.Cluster(binary, shards=shards).start()
+        for part in idle_times, frequencies, a_sweep_spares_hot_keys:
+            if not arguments or part.__name__ in arguments:
+                part(cluster)
+        cluster.kill()
+
+
+if __name__ == "__main__":
+    harness.main(test, 200)

@@ -1,0 +1,195 @@
+"""Tests that loads which grow with clients, values or shards keep a node within its memory.
+
+usage: memory_bound.py MNEME [CASE...]
+
+A request may succeed, or be refused without effect. No node may end, and its peak of resident memory may be "a little
+more than twice its budget" (docs/internals/STORAGE.md, Limits).
+"""
+import collections
+import contextlib
+import random
+import socket
+import time
+
+import harness
+from admin_port import metric
+from capped_nodes import MEMORY, CappedNodes, cannot_be_capped
+from harness import require
+from named_cases import TIMEOUT, Client, ErrorReply, concurrently, eventually, passes, require_equal, select
+
+CAPPED_BUDGET_MIB = int(MEMORY.removesuffix("mb"))
+SMALL_BUDGET_MIB = 100
+CODE_AND_BUFFERS_MIB = 32
+CONSUMERS = ["cache", "logs", "requests", "replies", "transactions", "tracking", "scripts"]
+NOISE = random.Random(1).randbytes(60_000)  # cannot be compressed
+
+
+@contextlib.contextmanager
+def within_bound(cluster, budget_mib=CAPPED_BUDGET_MIB):
+    """Starts the cluster and yields a client. Afterwards all nodes must serve, with peaks within the bound."""
+    cluster.start()
+    try:
+        yield Client(cluster.ports[0])
+        for port in cluster.ports:
+            client = Client(port)
+            eventually(lambda: client.attempt("SET", "afterwards", 1), lambda reply: reply == "OK", "SET", TIMEOUT)
+        harness.wait_until(lambda: cluster.require_alive() or harness.replicas_agree(cluster.nodes), TIMEOUT,
+                           "the replicas have applied the same entries", 0.1)
+    except (harness.Closed, OSError):
+        time.sleep(1)  # a process that aborts closes its sockets before it has an exit code
+        raise
+    finally:
+        peaks = [node.resident_kib(peak=True) // 1024 if node.alive() else "ended" for node in cluster.nodes]
+        print(f"  peak resident MiB of each node: {peaks}", flush=True)
+        ended = [f"node {node.id} ended with {node.process.poll()}: {node.output().splitlines()[-3:]}"
+                 for node in cluster.nodes if not node.alive()]
+        require(not ended, "\n".join(ended))
+    if budget_mib:
+        bound = 2 * budget_mib + CODE_AND_BUFFERS_MIB
+        require(max(peaks) <= bound, f"a node took {max(peaks)} MiB instead of at most {bound}")
+
+
+def executed(replies):
+    """Returns for each reply whether its request was executed, and prints a summary. UNCERTAIN is no refusal."""
+    errors = collections.Counter(reply.text for reply in replies if isinstance(reply, ErrorReply))
+    print(f"  {len(replies) - errors.total()} of {len(replies)} executed; errors: {errors.most_common(3)}", flush=True)
+    require(not any(text.startswith("UNCERTAIN") for text in errors), "a request has an unknown outcome")
+    return [not isinstance(reply, ErrorReply) for reply in replies]
+
+
+def account_is_reported(binary):
+    cluster = CappedNodes(binary, count=3, shards=16)
+    with within_bound(cluster) as client:
+        client.pipeline([["SET", n, NOISE] for n in range(100)])
+        for node in cluster.nodes:
+            def from_info():
+                info = node.info("memory")
+                return {name: int(info[line]) for name in CONSUMERS if (line := f"mem_account_{name}") in info}
+
+            def from_metrics():
+                values = {name: metric(node.admin, f'mneme_memory_account_bytes{{consumer="{name}"}}')
+                          for name in CONSUMERS}
+                return {name: value for name, value in values.items() if value is not None}
+
+            def is_plausible(account):
+                return (account["cache"] > 0 and min(account.values()) >= 0
+                        and sum(account.values()) <= CAPPED_BUDGET_MIB << 20)
+
+            for source, read in (("INFO memory", from_info), ("/metrics", from_metrics)):
+                require_equal(list(read()), CONSUMERS, f"the consumers in {source} of node {node.id}")
+                eventually(read, is_plausible, f"the account in {source} of node {node.id}")
+
+
+def push_to_lists(binary, clients, nodes):
+    """Each client's script pushes 50 KB to 200 lists of its own. The clients use the first `nodes` nodes."""
+    cluster, lists = CappedNodes(binary, count=3, shards=16), 200
+    script = "for _, key in ipairs(KEYS) do redis.call('RPUSH', key, ARGV[1]) end"
+    keys = [[f"list:{number}:{n}" for n in range(lists)] for number in range(clients)]
+    with within_bound(cluster) as reader:
+        replies = concurrently(lambda n, client: client.attempt("EVAL", script, lists, *keys[n], NOISE[:50_000]),
+                               [Client(cluster.ports[n % nodes]) for n in range(clients)])
+        for own, reply, is_executed in zip(keys, replies, executed(replies)):
+            lengths = set(reader.pipeline([["LLEN", key] for key in own]))
+            require_equal(lengths, {int(is_executed)}, f"the lengths of the lists after the reply {reply}")
+
+
+def scripts_of_24_clients(binary):
+    push_to_lists(binary, 24, nodes=1)
+
+
+def scripts_of_60_clients(binary):
+    push_to_lists(binary, 60, nodes=3)
+
+
+def rename_of_large_set(binary):
+    members, batch = 1_500_000, 10_000
+    with within_bound(CappedNodes(binary, count=3, shards=16)) as client:
+        for first in range(0, members, batch):
+            client.call("SADD", "a", *range(first, first + batch))
+        [is_executed] = executed([client.attempt("RENAME", "a", "b")])  # from slot 15495 to slot 3300
+        present, absent = "ba" if is_executed else "ab"
+        reads = [["SCARD", present], ["SMISMEMBER", present, 0, members - 1], ["EXISTS", absent]]
+        require_equal(client.pipeline(reads), [members, [1, 1], 0], "the sets")
+
+
+def bcast_clients_that_do_not_read(binary):
+    """A single node applies all parts of the MSET at once, so all invalidations are pending together."""
+    cluster = CappedNodes(binary, shards=16)
+    keys = [f"{n:0450}" for n in range(2000)]
+    with within_bound(cluster) as client, contextlib.ExitStack() as stack:
+        for _ in range(800):
+            idle = stack.enter_context(contextlib.closing(Client(cluster.ports[0])))
+            idle.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+            idle.pipeline([["HELLO", 3], ["CLIENT", "TRACKING", "ON", "BCAST"]])
+        [is_executed] = executed([client.attempt("MSET", *(word for key in keys for word in (key, 1)))])
+        time.sleep(2)  # invalidations are due within a second
+        require_equal(client.call("DBSIZE"), len(keys) * is_executed, "DBSIZE")
+
+
+def libraries_on_64_shards(binary):
+    def library(n):
+        text = random.Random(n).randbytes(250_000).hex()
+        return f"#!lua name=library{n}\nredis.register_function('length{n}', function() return #'{text}' end)"
+
+    with within_bound(CappedNodes(binary, count=3, shards=64)) as client:
+        slots = client.pipeline([["CLUSTER", "KEYSLOT", key] for key in range(2000)])
+        key_by_shard = {slot * 64 // 16384: key for key, slot in enumerate(slots)}
+        replies = [client.attempt("FUNCTION", "LOAD", library(n)) for n in range(16)]
+        for n, is_executed in enumerate(executed(replies)):
+            results = {client.attempt("FCALL", f"length{n}", 1, key) for key in key_by_shard.values()}
+            require_equal(results, {500_000 if is_executed else ErrorReply("ERR Function not found")},
+                          f"FCALL in all shards after the reply {replies[n]}")
+
+
+def many_shards(binary, *flags):
+    return harness.Cluster(binary, shards=128, flags=["--request-timeout", "60000", *flags])
+
+
+def fill_logs(client):
+    keys, replies, batch = [f"key:{n}" for n in range(5400)], [], 20
+    for first in range(0, len(keys), batch):
+        client.send(b"".join(harness.request("SET", key, NOISE) for key in keys[first:first + batch]))
+        replies += [client.receive() for _ in range(batch)]
+    stored = {key for key, is_executed in zip(keys, executed(replies)) if is_executed}
+    require_equal(set(client.call("KEYS", "*")) ^ stored, set(), "keys that contradict their replies")
+
+
+def require_shrinks_to(cluster, mib):
+    eventually(lambda: [node.resident_kib() // 1024 for node in cluster.nodes], lambda sizes: max(sizes) <= mib,
+               f"idle nodes should have at most {mib} MiB; resident MiB")
+
+
+def logs_of_128_shards(binary):
+    cluster = many_shards(binary, "--max-memory", f"{SMALL_BUDGET_MIB}mb")
+    with within_bound(cluster, SMALL_BUDGET_MIB) as client:
+        fill_logs(client)
+        require_shrinks_to(cluster, SMALL_BUDGET_MIB + CODE_AND_BUFFERS_MIB)
+
+
+def logs_after_flushall(binary):
+    """The default budget depends on the machine. An empty node needs no more than a full one with a small budget."""
+    cluster = many_shards(binary)
+    with within_bound(cluster, budget_mib=None) as client:
+        fill_logs(client)
+        require_equal(client.pipeline([["FLUSHALL"], ["DBSIZE"]]), ["OK", 0], "FLUSHALL and DBSIZE")
+        require_shrinks_to(cluster, SMALL_BUDGET_MIB + CODE_AND_BUFFERS_MIB)
+
+
+CASES = [account_is_reported, scripts_of_24_clients, scripts_of_60_clients, rename_of_large_set,
+         bcast_clients_that_do_not_read, libraries_on_64_shards, logs_of_128_shards, logs_after_flushall]
+
+
+def test(binary, names):
+    if reason := cannot_be_capped(binary):
+        return reason
+    failed = []
+    for case in select(CASES, names):
+        mark = harness.mark()
+        if not passes(case.__name__, lambda: case(binary)):
+            failed.append(case.__name__)
+        harness.clean_up(mark)
+    require(not failed, " ".join(failed))
+
+
+if __name__ == "__main__":
+    harness.main(test, 600)

@@ -1,0 +1,304 @@
+"""Tests that pipelines, listings, large transactions and long values give Valkey's results, with 1 shard and with 16.
+
+usage: pipelines_and_large_requests.py MNEME [CASE...]
+
+With the path of valkey-server (9.1 or later) in place of MNEME, the cases check their own expectations.
+"""
+import itertools
+import os
+import threading
+
+import harness
+from harness import request, require
+from named_cases import Client, ErrorReply, concurrently, passes, require_equal, select
+from same_results_as_valkey import KEYS, SHARDS, A, B, Store, key_in, mset
+
+RACES = 120
+CASES = []
+
+
+def case(function):
+    CASES.append(function)
+    return function
+
+
+def send_at_once(clients, pipelines):
+    """Returns the replies to each client's pipeline."""
+    for client, commands in zip(clients, pipelines):
+        client.send(b"".join(request(*words) for words in commands))
+    return [[client.receive() for _ in commands] for client, commands in zip(clients, pipelines)]
+
+
+def fill(client, prefix, count):
+    for begin in range(0, count, 10_000):
+        client.call(*mset((f"{prefix}{n}" for n in range(begin, min(begin + 10_000, count))), "v"))
+
+
+def watch_writer(store, write, is_right):
+    """write(client, n) runs for rising n. is_right(client) must hold all the time, on another node."""
+    is_over = threading.Event()
+
+    def work(number, client):
+        if number > 0:
+            return sum(not is_right(client) for _ in iter(is_over.is_set, True))
+        try:
+            for n in range(1, 501):
+                write(client, n)
+        finally:
+            is_over.set()
+        return 0
+
+    require_equal(concurrently(work, store.clients(3)), [0, 0, 0], "wrong observations")
+
+
+# --- Pipelines
+
+@case
+def crossed_pipelines_see_each_other(store):
+    clients = store.clients(2)
+    for _ in range(RACES):
+        clients[0].call("DEL", A, B)
+        first, second = send_at_once(clients, [[["SET", A, 1], ["GET", B]], [["SET", B, 1], ["GET", A]]])
+        require(first[1] or second[1], "both pipelines have read nothing")
+
+
+@case
+def a_pointer_follows_its_page(store):
+    def is_right(client):
+        page = client.call("GET", "pointer")
+        return page is None or client.call("EXISTS", page) == 1
+
+    watch_writer(store, lambda client, n: client.pipeline([["SET", f"page:{n}", n], ["SET", "pointer", f"page:{n}"]]),
+                 is_right)
+
+
+@case
+def a_job_follows_its_hash(store):
+    def is_right(client):
+        job = client.call("RPOP", "jobs")
+        return job is None or client.call("HGET", job, "task") == "send"
+
+    watch_writer(store, lambda client, n: client.pipeline([["HSET", f"job:{n}", "task", "send"],
+                                                           ["LPUSH", "jobs", f"job:{n}"]]), is_right)
+
+
+@case
+def pipelined_reads_keep_their_order(store):
+    def is_right(client):
+        later, earlier = (int(value or 0) for value in client.pipeline([["GET", B], ["GET", A]]))
+        return earlier >= later
+
+    watch_writer(store, lambda client, n: [client.call("SET", key, n) for key in (A, B)], is_right)
+
+
+@case
+def a_cache_entry_is_never_without_its_tag(store):
+    """An entry whose tag does not name it would survive the invalidation, and stay stale for ever."""
+    def is_right(client):
+        entry, tagged = client.multi([["GET", A], ["SMEMBERS", B]])
+        return entry is None or tagged == [A]
+
+    def write(client, _):
+        client.pipeline([["SET", A, "result"], ["SADD", B, A]])
+        client.call("DEL", A, B)
+
+    watch_writer(store, write, is_right)
+
+
+@case
+def each_command_of_a_pipeline_has_its_own_outcome(store):
+    replies = send_at_once([store.client()], [[["SET", A, "text"], ["INCR", A], ["LPUSH", B, 1], ["GET", B]]])[0]
+    require_equal([type(reply) for reply in replies], [str, ErrorReply, int, ErrorReply], "the kinds of replies")
+
+
+# --- Commands about all keys
+
+@case
+def only_one_script_finds_no_lock(store):
+    script = "if #redis.call('KEYS', 'lock:*') > 0 then return 0 end redis.call('SET', ARGV[1], 1) return 1"
+    clients, locks = store.clients(2), [key_in(shard, "lock") for shard in (2, 9)]
+    for _ in range(RACES):
+        clients[0].call("DEL", *locks)
+        replies = send_at_once(clients, [[["EVAL", script, 0, lock]] for lock in locks])
+        require_equal(sorted(replies), [[0], [1]], "the winners")
+
+
+@case
+def listings_are_of_one_moment(store):
+    store.client().call("SET", KEYS[0], "moving")
+    watch_writer(store, lambda client, n: client.call("RENAME", KEYS[(n - 1) % SHARDS], KEYS[n % SHARDS]),
+                 lambda client: (client.call("DBSIZE"), len(client.call("KEYS", "*"))) == (1, 1))
+
+
+@case
+def scripts_count_flush_and_swap(store):
+    client = store.client()
+    client.call(*mset(KEYS, "old"))
+    script = """local seen = {redis.call('DBSIZE')}
+        redis.call('DEL', ARGV[1]); seen[2] = redis.call('DBSIZE')
+        redis.call('SWAPDB', 0, 3); seen[3] = redis.call('DBSIZE')
+        redis.call('SET', ARGV[1], 'gone'); redis.call('FLUSHDB')
+        redis.call('SET', ARGV[2], 'new'); seen[4] = redis.call('RANDOMKEY')
+        redis.call('SELECT', 3); seen[5] = redis.call('APPEND', ARGV[2], 'er')
+        return seen"""
+    require_equal(client.call("EVAL", script, 0, A, B), [SHARDS, SHARDS - 1, 0, B, 5], "what the script has seen")
+    require_equal(client.pipeline([["KEYS", "*"], ["GET", B], ["SELECT", 3], ["DBSIZE"], ["GET", B]]),
+                  [[B], "new", "OK", SHARDS - 1, "older"], "the databases afterwards")
+
+
+@case
+def a_transaction_lists_beside_its_keys(store):
+    client = store.client()
+    client.call("SET", B, 1)
+    _, listed, _, counted = client.multi([["SET", A, 1], ["KEYS", "*"], ["DEL", B], ["DBSIZE"]])
+    require_equal((sorted(listed), counted), (sorted([A, B]), 1), "the listings")
+    client.call("WATCH", A)
+    store.client(1).call("SET", A, 2)
+    require_equal(client.multi([["FLUSHALL"]]), None, "a flush after a change of the watched key")
+    require_equal(client.multi([["FLUSHALL"], ["SET", B, 3], ["DBSIZE"]]), ["OK", "OK", 1], "a write after a flush")
+
+
+@case
+def a_numbered_mset_is_atomic(store):
+    if not store.cluster:
+        return
+    sessions = {}
+
+    def write(client, n):
+        if client not in sessions:
+            sessions[client] = client.call("SESSION", "RESUME", client.call("SESSION", "OPEN"))
+        client.pipeline([["SESSION", "SEQ", n, "ACK", n - 1], mset(KEYS, n)])
+
+    watch_writer(store, write, lambda client: len(set(client.call("MGET", *KEYS))) == 1)
+
+
+@case
+def long_msets_do_not_mix(store):
+    clients = store.clients(2)
+    for count in (70_000, 140_000):
+        keys = [f"k{n}" for n in range(count)]
+        require_equal(send_at_once(clients, [[mset(keys, "one")], [mset(keys[::-1], "two")]]), [["OK"]] * 2, "replies")
+        require_equal(len(set(clients[0].call("MGET", *keys))), 1, f"different values of {count} keys")
+
+
+@case
+def a_script_deletes_140000_keys(store):
+    client = store.client()
+    by_tag = ("for _, key in ipairs(redis.call('SMEMBERS', KEYS[1])) do redis.call('DEL', key) end "
+              "redis.call('DEL', KEYS[1])")
+    by_scan = """local cursor = '0'
+        repeat
+          local page = redis.call('SCAN', cursor, 'MATCH', 'cache:*', 'COUNT', 1000)
+          if #page[2] > 0 then redis.call('DEL', unpack(page[2])) end
+          cursor = page[1]
+        until cursor == '0'"""
+    for script in (by_tag, by_scan + " redis.call('DEL', KEYS[1])"):
+        fill(client, "cache:", 140_000)
+        client.call("SADD", "tag", *(f"cache:{n}" for n in range(140_000)))
+        client.call("EVAL", script, 1, "tag")
+        require_equal(client.call("DBSIZE"), 0, "the keys that are left")
+
+
+# --- Limits
+
+@case
+def all_arguments_may_be_as_long_as_a_string(store):
+    client, subscriber = store.clients(2)
+    limit = int(client.call("CONFIG", "GET", "proto-max-bulk-len")[1])
+    require(limit >= 64 << 20, f"the limit is only {limit}")
+    subscriber.call("SUBSCRIBE", "results")
+    for value in ("r" * 9_000_000, "r" * (64 << 20)):
+        client.call("PUBLISH", "results", value)
+        require(subscriber.receive() == ["message", "results", value], "the subscriber gets the message")
+        for write, read in ((["RPUSH", A, value], ["LPOP", A]), (["HSET", A, "f", value], ["HGET", A, "f"]),
+                            (["EVAL", "redis.call('SET', KEYS[2], ARGV[1])", 2, B, A, value], ["GET", A])):
+            client.call(*write)
+            require(client.call(*read) == value, f"{write[0]} keeps its value")
+            client.call("DEL", A)
+        client.call("XADD", A, "*", "f", value)
+        require(client.call("XRANGE", A, "-", "+")[0][1] == ["f", value], "XADD keeps its value")
+        client.call("DEL", A)
+
+
+@case
+def a_script_lists_often_and_much(store):
+    client = store.client()
+    fill(client, "worker:", 300)
+    often = "local n = 0 for i = 0, 299 do n = n + #redis.call('KEYS', 'worker:' .. i) end return n"
+    require_equal(client.call("EVAL", often, 0), 300, "the sum of 300 listings")
+    fill(client, "more:", 20_000)
+    once = "local page = redis.call('SCAN', 0, 'COUNT', 1000000) return {page[1], #page[2]}"
+    require_equal(client.call("EVAL", once, 0), ["0", 20_300], "one SCAN with a large COUNT")
+
+
+@case
+def a_script_returns_150_megabytes(store):
+    client, message = store.client(), "m" * 100_000
+    for begin in range(0, 1500, 100):
+        client.call("HSET", A, *itertools.chain(*((n, message) for n in range(begin, begin + 100))))
+    script = "redis.call('SET', KEYS[2], 1) return redis.call('HVALS', KEYS[1])"
+    require(client.call("EVAL", script, 2, A, B) == [message] * 1500, "the script returns all messages")
+
+
+@case
+def scripts_ask_their_node(store):
+    client, subscriber = store.clients(2)
+    subscriber.call("SUBSCRIBE", "news")
+    script = ("redis.call('INCR', KEYS[1]) "
+              "return {redis.call('PUBSUB', 'NUMSUB', 'news')[2], redis.call('LASTSAVE') > 0}")
+    require_equal([client.call("EVAL", script, 1, A), client.call("GET", A)], [[1, 1], "1"], "the script and its write")
+    if store.cluster:
+        require_equal(client.call("EVAL", "return redis.call('CLUSTER', 'KEYSLOT', 'foo')", 0), 12182, "the slot")
+
+
+@case
+def scripts_run_above_max_data(store):
+    client = store.client()
+    fill(client, "filler:", 1000)
+    bound = "max-data" if store.cluster else "maxmemory"
+    client.call("CONFIG", "SET", bound, 1)
+    try:
+        harness.wait_until(lambda: isinstance(client.attempt("SET", B, 1), ErrorReply), 30, "writes are refused")
+        allowed = "#!lua flags=allow-oom\nreturn redis.call('SET', KEYS[1], 1)"
+        require_equal(client.call("EVAL", allowed, 1, A), "OK", "a script with allow-oom")
+        if store.cluster:
+            require_equal(client.multi([["EVAL", "return redis.call('DEL', KEYS[1])", 1, A]]), [1], "a script in MULTI")
+    finally:
+        client.call("CONFIG", "SET", bound, 0)
+
+
+@case
+def databases_can_be_raised(store):
+    if not store.cluster:
+        return
+    client = store.client()
+    client.pipeline([["CONFIG", "SET", "databases", 256], ["SELECT", 255], mset(KEYS, "high"), ["MOVE", A, 17],
+                     ["SWAPDB", 255, 100], ["SELECT", 17], ["FLUSHDB"], ["SET", B, "later"]])
+    require(isinstance(client.attempt("CONFIG", "SET", "databases", 16), ErrorReply), "the number cannot fall")
+    store.cluster.terminate()
+    store.cluster.start()
+    counts = store.client(1).pipeline([word for n in (17, 100, 255) for word in (["SELECT", n], ["DBSIZE"])])[1::2]
+    require_equal(counts, [1, SHARDS - 1, 0], "the keys after a restart")
+    binary, backup = store.cluster.nodes[0].command[0], os.path.join(harness.temporary_directory(), "backup")
+    target = harness.Node(binary, harness.temporary_directory()).started()
+    for command, port in ("backup", store.cluster.ports[0]), ("restore", target.port):
+        done = harness.run([binary, command, backup, "--node", f"127.0.0.1:{port}"], 60)
+        require(done.returncode == 0, f"{command} has failed: {done.stderr}")
+    require_equal(Client(target.port).pipeline([["SELECT", 100], ["DBSIZE"]])[1], SHARDS - 1, "the restored keys")
+
+
+def test(binary, names):
+    chosen, failed = select(CASES, names), []
+    for shards in [None] if os.path.basename(binary) == "valkey-server" else [1, SHARDS]:
+        mark = harness.mark()
+        store = Store(binary, shards)
+        for function in chosen:
+            title = f"{function.__name__}[{shards or 'Valkey'}]"
+            if not passes(title, lambda: store.run(function)):
+                failed.append(title)
+        harness.clean_up(mark)
+    require(not failed, " ".join(failed))
+
+
+if __name__ == "__main__":
+    harness.main(test, 600)

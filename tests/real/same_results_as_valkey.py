@@ -1,0 +1,568 @@
+"""Tests that three nodes give Valkey's results, with 1 shard and with 16.
+
+usage: same_results_as_valkey.py MNEME [CASE...]
+
+With the path of valkey-server (9.1 or later) in place of MNEME, the cases check their own expectations.
+"""
+import binascii
+import contextlib
+import hashlib
+import itertools
+import os
+import threading
+import time
+
+import harness
+from harness import request, require
+from named_cases import Client, ErrorReply, concurrently, eventually, passes, require_equal, select
+
+SHARDS = 16
+# A busy machine causes neither UNCERTAIN nor an election, which may lose events. The budget allows long commands.
+FLAGS = ["--request-timeout", "30000", "--election-timeout", "3000", "--max-memory", "2gb"]
+TRIES = 20  # of a race
+SLOW_LOOP = "for i = 1, 1.5e7 do end "
+CLOCK_ROUNDING_MS = 2  # an expiry is converted to the shard's log time and back
+CASES = []
+
+
+def case(function):
+    CASES.append(function)
+    return function
+
+
+def key_in(shard, prefix):
+    names = (f"{prefix}:{n}" for n in itertools.count())
+    return next(name for name in names if binascii.crc_hqx(name.encode(), 0) % 16384 * SHARDS // 16384 == shard)
+
+
+def key_per_shard(prefix):
+    return [key_in(shard, prefix) for shard in range(SHARDS)]
+
+
+KEYS = key_per_shard("key")
+A, B = KEYS[:2]
+
+
+def mset(keys, value):
+    return ["MSET", *(word for key in keys for word in (key, value))]
+
+
+class Store:
+    """Three nodes with `shards` shards, or with None one Valkey, for which `cluster` is None."""
+
+    def __init__(self, binary, shards):
+        self.cluster = shards and harness.Cluster(binary, shards=shards, flags=FLAGS).start()
+        self.ports = self.cluster.ports if shards else [harness.start_redis(harness.temporary_directory(), binary)[1]]
+        self.open_clients = []
+
+    def client(self, node=0):
+        self.open_clients.append(Client(self.ports[node % len(self.ports)]))
+        return self.open_clients[-1]
+
+    def clients(self, count):
+        return [self.client(node) for node in range(count)]
+
+    def run(self, function):
+        """Runs a case on an empty store. First restarts the nodes that an earlier case has ended."""
+        nodes = self.cluster.nodes if self.cluster else []
+        ended = [node.listening() for node in nodes if not node.alive()]
+        for node in ended:
+            node.wait_ready(60)
+        try:
+            self.client().pipeline([["CONFIG", "SET", "notify-keyspace-events", ""], ["FLUSHALL"]])
+            function(self)
+        finally:
+            while self.open_clients:
+                self.open_clients.pop().close()
+            for node in nodes:
+                node.require_alive()
+
+
+# --- Races: the result must be that of one of the two serial orders
+
+def race(store, first, second, observe, allowed, prepare=()):
+    """Sends two commands through two nodes at once. observe(client, replies) must return a member of `allowed`."""
+    clients, wrong = store.clients(3), []
+    for number in range(TRIES):
+        one, other, observer = (clients[(number + n) % 3] for n in range(3))
+        observer.pipeline(prepare)
+        one.send(request(*first))
+        if number % 4 == 3:
+            time.sleep(0.0005)
+        other.send(request(*second))
+        if (seen := observe(observer, [one.receive(), other.receive()])) not in allowed:
+            wrong.append(seen)
+    require(not wrong, f"{len(wrong)} of {TRIES} tries match no serial order, such as {wrong[:1]}")
+
+
+def load_library(edition, padding=0):
+    return ["FUNCTION", "LOAD", "REPLACE",
+            f"#!lua name=library\nredis.register_function('edition', function() return {edition} end)" + " " * padding]
+
+
+def in_each_shard(client, command, name):
+    """Returns the set of the replies of a script or function."""
+    client.send(b"".join(request(command, name, 1, key) for key in KEYS))
+    return {client.receive() for _ in KEYS}
+
+
+def editions(client):
+    return in_each_shard(client, "FCALL", "edition")
+
+
+def fill_databases(count):
+    """Returns commands that set KEYS in each database to the database's number."""
+    return [words for number in reversed(range(count)) for words in (["SELECT", number], mset(KEYS, number))]
+
+
+def databases(client, count):
+    """Returns the set of the values of KEYS for each database."""
+    return [set(client.pipeline([["SELECT", number], ["MGET", *KEYS], ["SELECT", 0]])[1]) for number in range(count)]
+
+
+@case
+def function_load_race(store):
+    race(store, load_library(1), load_library(2), lambda client, replies: (replies, editions(client)),
+         [(["library"] * 2, {edition}) for edition in (1, 2)])
+
+
+@case
+def script_flush_race(store):
+    sha = hashlib.sha1(b"return 1").hexdigest()
+
+    def observe(client, replies):
+        exists = client.call("SCRIPT", "EXISTS", sha)
+        runs = in_each_shard(client, "EVALSHA", sha)
+        results = {run.text.split()[0] if isinstance(run, ErrorReply) else run for run in runs}
+        return replies, exists, results
+
+    race(store, ["SCRIPT", "FLUSH"], ["SCRIPT", "LOAD", "return 1"], observe,
+         [(["OK", sha], [1], {1}), (["OK", sha], [0], {"NOSCRIPT"})])
+
+
+@case
+def swapdb_flushdb_race(store):
+    race(store, ["SWAPDB", 0, 1], ["FLUSHDB"], lambda client, replies: replies + databases(client, 2),
+         [["OK", "OK", {None}, {"0"}], ["OK", "OK", {"1"}, {None}]], fill_databases(2))
+
+
+@case
+def swapdb_race(store):
+    race(store, ["SWAPDB", 0, 1], ["SWAPDB", 1, 2], lambda client, replies: replies + databases(client, 3),
+         [["OK", "OK", {"1"}, {"2"}, {"0"}], ["OK", "OK", {"2"}, {"0"}, {"1"}]], fill_databases(3))
+
+
+@case
+def mset_race(store):
+    for keys in ([A, B], KEYS):
+        race(store, mset(keys, 1), mset(keys, 2), lambda client, replies: [*replies, set(client.call("MGET", *keys))],
+             [["OK", "OK", {"1"}], ["OK", "OK", {"2"}]])
+
+
+@case
+def del_rename_race(store):
+    """The pairs of keys differ in which nodes lead their shards."""
+    for command, a, b in zip(itertools.cycle(["DEL", "UNLINK"]), KEYS[:8], reversed(KEYS)):
+        race(store, ["RENAME", a, b], [command, a, b], lambda client, replies: replies + client.call("MGET", a, b),
+             [["OK", 1, None, None], [ErrorReply("ERR no such key"), 1, None, None]], [["DEL", b], ["SET", a, 1]])
+
+
+# --- Time. A key in ARGV is locked only when the script reaches it, so later than the declared keys.
+
+@case
+def time_never_falls(store):
+    script = """local time, lag = redis.call('TIME'), 0
+        local now = time[1] * 1e6 + time[2]
+        for _, key in ipairs(ARGV) do
+          lag = math.max(lag, (redis.call('GETSET', key, string.format('%.0f', now)) or 0) - now)
+        end
+        return lag"""
+
+    def work(number, client):
+        declared = [[B], [B], [A, B], [KEYS[2]], [KEYS[3], KEYS[4]]][number]
+        return max(client.call("EVAL", script, len(declared), *declared, *declared, B) for _ in range(2 * TRIES))
+
+    lag = max(concurrently(work, store.clients(5)))
+    require(lag == 0, f"a script's TIME is {lag / 1000} ms before a time that the script has read")
+
+
+def require_accurate(measure, subject):
+    """measure() returns an error in ms. The best of three tries counts, because a busy machine can delay a node."""
+    errors = []
+    while not errors or errors[-1] > CLOCK_ROUNDING_MS:
+        require(len(errors) < 3, f"{subject} by {errors} ms")
+        errors.append(measure())
+
+
+@case
+def pxat_in_slow_script(store):
+    client, expiry = store.client(), int(time.time() + 3600) * 1000
+    script = SLOW_LOOP + "for _, key in ipairs({KEYS[1], ARGV[1]}) do redis.call('SET', key, 1, 'PXAT', ARGV[2]) end"
+
+    def measure():
+        client.call("EVAL", script, 2, A, KEYS[2], B, expiry)
+        return max(abs(client.call("PEXPIRETIME", key) - expiry) for key in (A, B))
+
+    require_accurate(measure, "PEXPIRETIME differs from PXAT")
+
+
+@case
+def one_px_in_multi(store):
+    client = store.client()
+
+    def measure(commands):
+        client.multi(commands)
+        expiries = [client.call("PEXPIRETIME", key) for key in KEYS]
+        return max(expiries) - min(expiries)
+
+    sets = [["SET", key, 1, "PX", 3_600_000] for key in KEYS]
+    require_accurate(lambda: measure(sets), "the keys expire apart")
+    slow_set = ["EVAL", SLOW_LOOP + "redis.call(unpack(ARGV))", 1, A, *sets[-1]]
+    require_accurate(lambda: measure([*sets[:-1], slow_set]), "after a slow script, the keys expire apart")
+
+
+# --- Keyspace events
+
+class Subscriber:
+    def __init__(self, store):
+        self.client = store.client(2)
+        self.client.pipeline([["HELLO", 3], ["CONFIG", "SET", "notify-keyspace-events", "KA"]])
+        self.client.ask("PSUBSCRIBE", "__keyspace@0__:*")
+
+    def events(self):
+        """Returns the events so far, as a list for each key."""
+        self.client.call("PING")
+        events = {}
+        for _, _, channel, event in self.client.pushes:
+            events.setdefault(channel.split(":", 1)[1], []).append(event)
+        return events
+
+
+@case
+def event_order(store):
+    subscriber, clients = Subscriber(store), store.clients(3)
+    keys = [key_in(1 + number % (SHARDS - 1), f"event{number}") for number in range(5 * TRIES)]
+    for number, key in enumerate(keys):
+        writer, deleter = clients[number % 3], clients[(number + 1) % 3]
+        writer.send(request("MULTI") + request("SET", key, 1) + request("SET", A, 1) + request("EXEC"))
+        harness.wait_until(lambda: deleter.call("DEL", key), 60, "DEL finds the key", interval=0)
+        require_equal([writer.receive() for _ in range(4)][-1], ["OK", "OK"], "EXEC")
+    eventually(subscriber.events, lambda events: all(len(events.get(key, [])) >= 2 for key in keys), "the events")
+    events = subscriber.events()
+    wrong = [events[key] for key in keys if events[key] != ["set", "del"]]
+    require(not wrong, f"{len(wrong)} of {len(keys)} keys have events such as {wrong[:1]}")
+
+
+@case
+def hexpired_arrives(store):
+    """A field expires shortly before, during or after a transaction that uses its hash."""
+    subscriber, client, keys = Subscriber(store), store.client(), []
+    for words in (["HSET", "new", 1], ["HGET", "brief"], ["HDEL", "other"], ["HLEN"]):
+        for milliseconds, fields in itertools.product((1, 4), (0, 1, 300)):
+            keys.append(key := key_in(1 + len(keys) % (SHARDS - 1), f"{words[0]}-{milliseconds}ms-{fields}"))
+            others = [word for n in range(fields) for word in (n or "other", "x" * 100)]
+            client.multi([["HSET", key, "brief", 1, *others], ["HPEXPIRE", key, milliseconds, "FIELDS", 1, "brief"]])
+            client.multi([["SET", A, 1], [words[0], key, *words[1:]]])
+    for key in key_per_shard("hash"):
+        keys.append(key)
+        client.call("HSET", key, "brief", 1, *(word for n in range(300) for word in (n, "x" * 100)))
+        expire = ["HPEXPIRE", key, 1, "FIELDS", 1, "brief"]
+        in_script = ["EVAL", "redis.call(unpack(ARGV))", 1, A, *expire]
+        client.multi([["SET", A, 1], ["SET", B, 1], expire if len(keys) % 2 else in_script])
+
+    def wrong():
+        events = subscriber.events()
+        return {key: events.get(key) for key in keys if events.get(key, []).count("hexpired") != 1}
+
+    eventually(wrong, lambda hashes: not hashes, "hashes without exactly one hexpired", 15)
+
+
+# --- Client-side caching
+
+def tracking_client(store, *options, node=0, login=()):
+    client = store.client(node)
+    client.pipeline([["HELLO", 3, *login], ["CLIENT", "TRACKING", "ON", *options]])
+    return client
+
+
+def invalidated(client):
+    """Returns the keys that were invalidated so far. None stands for all keys, which a delayed node may report."""
+    client.call("PING")
+    return {key for _, keys in client.pushes for key in keys or [None]}
+
+
+def wait_for_invalidation(client, keys):
+    eventually(lambda: invalidated(client), lambda seen: None in seen or set(keys) <= seen,
+               f"{keys[0]} has changed; the invalidated keys", 10)
+
+
+def take_invalidations(store, client):
+    """Returns and forgets the keys that earlier writes have invalidated. A write to each shard marks their end."""
+    markers = key_per_shard(f"marker{time.monotonic_ns()}")
+    client.call("MGET", *markers)
+    store.client(1).pipeline([["SET", key, 1] for key in markers])
+    wait_for_invalidation(client, markers)
+    keys = sorted(key for key in invalidated(client) if key and not key.startswith("marker"))
+    client.pushes.clear()
+    return keys
+
+
+@case
+def reading_multi_invalidates_nothing(store):
+    other = store.client(1)
+    other.pipeline([mset(KEYS, 1), ["MGET", *KEYS]])
+    for mode in ([], ["BCAST"]):
+        client = tracking_client(store, *mode)
+        take_invalidations(store, client)
+        client.call("MGET", *KEYS)
+        require_equal(other.multi([["GET", key] for key in KEYS]), ["1"] * SHARDS, "EXEC")
+        require_equal(take_invalidations(store, client), [], f"invalidated with the options {mode}")
+
+
+@case
+def computed_keys_of_scripts_are_tracked(store):
+    other, script = store.client(1), "return {redis.call('GET', ARGV[1]), redis.call('STRLEN', ARGV[2])}"
+    other.call(*mset([A, B], 7))
+    for node in range(3):
+        client = tracking_client(store, node=node)
+        for name, is_queued in ("EVAL_RO", False), ("EVAL", False), ("EVAL", True):
+            take_invalidations(store, client)
+            command = [name, script, 0, A, B]
+            require_equal(client.multi([command])[0] if is_queued else client.call(*command), ["7", 1], name)
+            other.call(*mset([A, B], 7))
+            wait_for_invalidation(client, [A, B])
+    many = [f"{{many}}{number}" for number in range(3000)]  # more than a reply lists
+    take_invalidations(store, client)
+    require_equal(client.call("EVAL", "for _, key in ipairs(ARGV) do redis.call('GET', key) end return 1", 0, *many), 1,
+                  "EVAL")
+    other.call("SET", many[-1], 1)
+    wait_for_invalidation(client, many[-1:])
+
+
+@case
+def noloop(store):
+    for mode in ([], ["BCAST"]):
+        client = tracking_client(store, "NOLOOP", *mode)
+        take_invalidations(store, client)
+        for commands in ([["MULTI"], ["SET", A, 1], ["SET", B, 1], ["EXEC"]], [mset([A, B], 2)], [["RENAME", A, B]],
+                         [["EVAL", "redis.call('MSET', KEYS[1], 3, KEYS[2], 3)", 2, A, B]], [["DEL", A, B]]):
+            if mode and commands[0][0] == "EVAL" and not store.cluster:
+                continue  # with BCAST, Valkey 9.1 reports the writes of a client's own script
+            client.call("MGET", A, B)
+            client.pipeline(commands)
+            require_equal(take_invalidations(store, client), [], f"invalidated by the own {commands[0][0]} {mode}")
+
+
+@case
+def xread_block_is_tracked(store):
+    writer = store.client(1)
+    writer.call("XADD", A, "1-1", "field", 1)
+    client = tracking_client(store)
+    take_invalidations(store, client)
+    require(client.call("XREAD", "BLOCK", 0, "STREAMS", A, 0), "XREAD returns the existing entry")
+    writer.call("XADD", A, "2-1", "field", 1)
+    wait_for_invalidation(client, [A])
+
+    client.send(request("XREAD", "BLOCK", 0, "STREAMS", B, 0))
+    time.sleep(0.1)  # so XREAD usually has to wait
+    writer.call("XADD", B, "1-1", "field", 1)
+    require_equal(client.receive(), [B, [["1-1", ["field", "1"]]]], "XREAD")
+    client.pushes.clear()
+    writer.call("XADD", B, "2-1", "field", 1)
+    wait_for_invalidation(client, [B])
+
+
+@case
+def bcast_hides_forbidden_databases(store):
+    if not store.cluster:
+        return  # Valkey 9.1 reports these names
+    writer = store.client()
+    writer.call("ACL", "SETUSER", "tenant", "on", ">password", "+@all", "~*", "db=0")
+    client = tracking_client(store, "BCAST", login=["AUTH", "tenant", "password"])
+    take_invalidations(store, client)
+    writer.pipeline([["SELECT", 1], ["SET", "secret", 1]])
+    writer.multi([["SET", A, 1], ["SET", B, 1]])
+    require_equal(take_invalidations(store, client), [], "names from database 1")
+
+
+@case
+def bcast_reports_own_write_with_reply(store):
+    """Valkey sends the message directly behind the reply, so the message precedes the reply to a later PING."""
+    late = []
+    for node in range(3):
+        client = tracking_client(store, "BCAST", node=node)
+        for number in range(2 * TRIES):
+            keys = [f"own:{node}:{number}:{n}" for n in range(1 + number % 2)]
+            if len(keys) == 1:
+                client.call("SET", *keys, 1)
+            else:
+                client.multi([["SET", key, 1] for key in keys])
+            seen = invalidated(client)
+            late += [key for key in keys if not seen & {key, None}]
+            client.pushes.clear()
+    require(not late, f"{len(late)} own writes were not reported with their replies, such as {late[:3]}")
+
+
+# --- Commands that must not be refused
+
+@case
+def multi_with_one_global_command(store):
+    client = store.client()
+    client.call(*mset(KEYS, 1))
+    require_equal(client.multi([["DBSIZE"]]), [SHARDS], "DBSIZE")
+    require_equal(sorted(client.multi([["KEYS", "*"]])[0]), sorted(KEYS), "KEYS")
+    for flush in ("FLUSHALL", "FLUSHDB"):
+        client.call(*mset(KEYS, 1))
+        require_equal(client.multi([[flush]]), ["OK"], flush)
+        require_equal(client.call("EXISTS", *KEYS), 0, f"keys after {flush}")
+
+
+@case
+def multi_with_several_global_commands(store):
+    client = store.client()
+    client.call(*mset(KEYS, 1))
+    require_equal(client.multi([["FLUSHALL"], ["DBSIZE"], ["KEYS", "*"]]), ["OK", 0, []], "EXEC")
+    client.call(*mset(KEYS, 1))
+    require_equal(client.multi([["DBSIZE"], ["KEYS", B], ["FLUSHALL"], ["DBSIZE"]]), [SHARDS, [B], "OK", 0], "EXEC")
+
+
+@case
+def info_in_script(store):
+    """The script stores the text, so a value that differs between replicas changes their digests."""
+    client = store.client()
+    script = """local text = redis.call('INFO', unpack(ARGV))
+        for _, key in ipairs(KEYS) do redis.call('SET', key, text) end
+        return text"""
+    version = next(line for line in client.call("INFO", "server").split() if line.startswith("redis_version:"))
+    for keys, sections in itertools.product(([], [A], [A, B]), ([], ["server"], ["everything"])):
+        text = client.call("EVAL", script, len(keys), *keys, *sections)
+        require(text.startswith("# Server\r\n") and version in text.split(), f"INFO {sections} -> {text!r:.300}")
+        for node, key in itertools.product(range(3), keys):
+            require_equal(store.client(node).call("GET", key), text, "the stored text")
+    require_equal(client.call("EVAL_RO", script, 0, "unknown"), "", "an unknown section")
+    if store.cluster:
+        harness.wait_until(lambda: harness.replicas_agree(store.cluster.nodes), 60, "the replicas agree")
+
+
+@case
+def module_list(store):
+    client = store.client()
+    modules = client.call("MODULE", "LIST")
+    built_in = [["name", name, "ver", 80000, "path", "", "args", []] for name in ("ReJSON", "search")]
+    require(modules in ([], [["name", "lua", "ver", 1, "path", "lua", "args", []]], built_in),
+            f"MODULE LIST -> {modules}")
+    require_equal(client.multi([["MODULE", "LIST"]]), [modules], "EXEC")
+    reply = client.attempt("EVAL", "return redis.call('MODULE', 'LIST')", 0)
+    require(isinstance(reply, ErrorReply) and "not allowed from script" in reply.text, f"in a script: {reply}")
+
+
+@case
+def hot_keys(store):
+    script = "local n = redis.call('INCR', KEYS[1]) redis.call('SET', 'job:' .. n, ARGV[1]) return n"
+    connections, rounds = 30, 5
+
+    def work(number, client):
+        results = []
+        for name in (f"object:{number}:{n}" for n in range(rounds)):
+            *added, size = client.multi([["HSET", name, "field", 1], ["ZADD", A, 0, name], ["ZCARD", A]])
+            require_equal(added, [1, 1], "HSET and ZADD")
+            results.append((name, size, client.call("EVAL", script, 1, B, name)))
+        return results
+
+    names, sizes, jobs = zip(*itertools.chain(*concurrently(work, store.clients(connections))))
+    client, total = store.client(), connections * rounds
+    require_equal(sorted(sizes), list(range(1, total + 1)), "the sizes of the index")
+    require_equal(sorted(jobs), list(range(1, total + 1)), "the numbers of the jobs")
+    require_equal(client.call("MGET", *(f"job:{n}" for n in jobs)), list(names), "the jobs")
+    require_equal(client.pipeline([["ZCARD", A], ["GET", B], ["EXISTS", *names], ["DBSIZE"]]),
+                  [total, str(total), total, 2 * total + 2], "the totals")
+
+
+@case
+def oversized_mset_and_del(store):
+    """The commands exceed a cross-shard commit: first by the number and names of their keys, then by their values."""
+    client = store.client()
+    for count, value in ((66_000, "1"), (36, "x" * 1_000_000)):
+        keys = [f"{n:070}" for n in range(count)]
+        require_equal(client.call(*mset(keys, value)), "OK", "MSET")
+        require_equal(client.pipeline([["DBSIZE"], ["GET", keys[-1]]]), [count, value], "after MSET")
+        require_equal(client.call("DEL", *keys), count, "DEL")
+        require_equal(client.call("DBSIZE"), 0, "keys after DEL")
+
+
+@case
+def small_fields_of_large_hashes(store):
+    client, count, data = store.client(), 1000, b"x" * 100_000
+    for first in range(0, count, 20):
+        client.pipeline([["HSET", f"job:{n}", "attempts", 1, "data", data, "delay", n]
+                         for n in range(first, first + 20)])
+    script = """local sum = 0
+        for n = 0, ARGV[1] - 1 do
+          sum = sum + redis.call('HGET', 'job:' .. n, 'delay') + redis.call('HMGET', 'job:' .. n, 'attempts', 'no')[1]
+        end
+        return redis.call('INCRBY', KEYS[1], sum)"""
+    require_equal(client.call("EVAL", script, 1, A, count), sum(range(count)) + count, "the sum")
+
+
+# --- The cluster completes a command for all shards whose node has died
+
+def kill_sender(store, commands, observe, is_uniform):
+    """Kills each node in turn while it executes `commands`. The shards must become alike before the node returns."""
+    def send(client, is_running):
+        with contextlib.suppress(harness.Closed, OSError):
+            for number, words in enumerate(commands):
+                if not isinstance(client.attempt(*words), ErrorReply) and number >= 3:
+                    is_running.set()
+
+    for number, node in enumerate(store.cluster.nodes if store.cluster else []):
+        is_running, observer = threading.Event(), store.client(number + 1)
+        sender = threading.Thread(target=send, args=(store.client(number), is_running), daemon=True)
+        sender.start()
+        try:
+            require(is_running.wait(60), "the commands succeed before the kill")
+            time.sleep(0.005 + 0.003 * number)
+            node.kill()
+            sender.join()
+            eventually(lambda: observe(observer), is_uniform, f"the shards without node {node.id}", 20)
+        finally:
+            node.kill()
+            node.started(60)
+        observer = store.client(number)
+        eventually(lambda: observe(observer), is_uniform, f"the shards with node {node.id} restarted", 20)
+
+
+@case
+def kill_during_function_load(store):
+    """A long library takes several writes to a socket, so the kill can fall between two shards."""
+    kill_sender(store, (load_library(edition, 100_000) for edition in itertools.count()), editions,
+                lambda seen: [type(edition) for edition in seen] == [int])
+
+
+@case
+def kill_during_swapdb(store):
+    def observe(client):
+        try:
+            return databases(client, 2)
+        except harness.Failed as error:  # such as CLUSTERDOWN during an election
+            return error
+
+    store.client().pipeline(fill_databases(2))
+    kill_sender(store, itertools.repeat(["SWAPDB", 0, 1]), observe,
+                lambda seen: seen in ([{"0"}, {"1"}], [{"1"}, {"0"}]))
+
+
+def test(binary, names):
+    chosen, failed = select(CASES, names), []
+    for shards in [None] if os.path.basename(binary) == "valkey-server" else [1, SHARDS]:
+        mark = harness.mark()
+        store = Store(binary, shards)
+        for function in chosen:
+            title = f"{function.__name__}[{shards or 'Valkey'}]"
+            if not passes(title, lambda: store.run(function)):
+                failed.append(title)
+        harness.clean_up(mark)
+    require(not failed, " ".join(failed))
+
+
+if __name__ == "__main__":
+    harness.main(test, 300)
