@@ -276,6 +276,7 @@ set_tests_properties(unit_contract sim_page PROPERTIES RUN_SERIAL ON)
 set_tests_properties(unit_contract PROPERTIES LABELS real)  # waits for real sockets, while other tests are built
 
 # Tests with real nodes. ctest -L real runs these tests, and ctest -LE real leaves them out.
+set(run_pytest /usr/bin/python3 -B -m pytest --verbose --mneme=$<TARGET_FILE:mneme>)
 if(NOT MNEME_ASAN)
   add_subdirectory(real)
 endif()
@@ -284,15 +285,13 @@ endif()
 add_executable(real_log ${CMAKE_SOURCE_DIR}/sim/examples/replicated_log.cc)
 target_link_libraries(real_log PRIVATE mneme::runtime)
 mneme_test_code(real_log FALSE)
-add_test(NAME runtime_replicated_log COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/real/replicated_log.py
-                                             $<TARGET_FILE:mneme> $<TARGET_FILE:real_log>)
+add_test(NAME runtime_replicated_log COMMAND ${run_pytest} ${CMAKE_SOURCE_DIR}/tests/real/replicated_log.py)
 
 # The simulator's model of the data types must agree with Redis. Not labelled `real`, for the same reasons.
 add_executable(type_model real/type_model.cc)
 target_link_libraries(type_model PRIVATE mneme_scenarios)
 mneme_test_code(type_model FALSE)
-add_test(NAME sim_type_model COMMAND /usr/bin/python3 -B ${CMAKE_SOURCE_DIR}/tests/real/type_model.py
-                                     $<TARGET_FILE:mneme> $<TARGET_FILE:type_model>)
+add_test(NAME sim_type_model COMMAND ${run_pytest} ${CMAKE_SOURCE_DIR}/tests/real/type_model.py)
 set_tests_properties(sim_type_model PROPERTIES SKIP_RETURN_CODE 77)
 
 # The files of every release open, and all that the manual of the last release shows still exists.

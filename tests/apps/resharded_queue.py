@@ -14,6 +14,7 @@ import harness  # noqa: E402
 from applications import Deployment  # noqa: E402
 from backlog import Backlog, Case  # noqa: E402
 from harness import require, wait_until  # noqa: E402
+from support import standalone  # noqa: E402
 
 JOBS = 40_000
 
@@ -51,4 +52,4 @@ def test(binary, arguments):
     wait_until(lambda: all(len(node.groups()) == 2 for node in cluster.nodes), 60, "only one shard is left")
 
 
-harness.main(test, 900)
+standalone.main(test, 900)

@@ -17,6 +17,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "real"))
 import harness  # noqa: E402
 from applications import APPLICATIONS, Deployment  # noqa: E402
 from harness import require, wait_until  # noqa: E402
+from support import standalone  # noqa: E402
 
 JOBS = 1000
 RECORDS = 1000
@@ -164,4 +165,4 @@ def test(binary, arguments):
 
 
 if __name__ == "__main__":
-    harness.main(test, 600)
+    standalone.main(test, 600)

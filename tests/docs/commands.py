@@ -30,8 +30,8 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, str(ROOT / "tests" / "real"))
 
 import harness  # noqa: E402
-import namespace  # noqa: E402
 from harness import require  # noqa: E402
+from support import namespace, standalone  # noqa: E402
 
 PAGES = ("README.md", "docs/store/OPERATING.md", "docs/store/IMPORT.md", "docs/store/BACKUP.md",
          "docs/simulator/YOUR-SYSTEM.md", "docs/simulator/COMPOSE.md")
@@ -140,4 +140,4 @@ def test(binary, pages):
         check_page(page, binary)
 
 
-harness.main(test, len(PAGES) * PAGE_SECONDS + 10)
+standalone.main(test, len(PAGES) * PAGE_SECONDS + 10)

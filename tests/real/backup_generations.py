@@ -8,12 +8,13 @@ from pathlib import Path
 
 import harness
 from harness import require, wait_until
-from migration import contents, require_contents, start_node
+from support.contents import contents, require_contents
+from support.imports import node_and_client
 
 
 class Tools:
     def __init__(self, binary, variables, shards=3):
-        node, self.client = start_node(binary, "--shards", str(shards))
+        node, self.client = node_and_client(binary, "--shards", str(shards))
         wait_until(lambda: node.info().get("cluster_version") == str(harness.CLUSTER_VERSION), 30, "the version rises")
         self.binary, self.scratch = binary, harness.temporary_directory()
         self.variables = {**variables, "MNEME_NODE": f"127.0.0.1:{node.port}", "TMPDIR": self.scratch}
@@ -29,7 +30,7 @@ class Tools:
 def survives_flushall(tools, place):
     client = tools.client
     tools.run("restore", place, code=2, says="has succeeded")
-    client.call_all([["FLUSHALL"], ["MSET", *range(200)]])
+    client.pipeline([["FLUSHALL"], ["MSET", *range(200)]])
     tools.run("backup", place)
     client.call("FLUSHALL")
     tools.run("backup", place, says="generation 1 still has them")
@@ -78,7 +79,7 @@ def a_full_bucket_is_thinned_first(tools, server):
     for generation in range(1, 5):
         if generation == 4:
             server.quota = sum(map(len, server.objects.values())) + size // 8
-        tools.client.call_all([["FLUSHALL"], ["SET", "data", os.urandom(size // generation)]])
+        tools.client.pipeline([["FLUSHALL"], ["SET", "data", os.urandom(size // generation)]])
         tools.run("backup", place, "--keep", 3, says="the place is full" if generation == 4 else "")
     tools.client.call("SET", "more", os.urandom(4 * size))
     tools.run("backup", place, code=74, says="make room")
@@ -127,7 +128,7 @@ def verify_beside_backups(tools, server):
     place = "s3://bucket/busy"
     tools.run("backup", place, "--keep", 1)
     older = dict(server.objects)
-    tools.client.call_all([["FLUSHALL"], ["SET", "new", 1]])
+    tools.client.pipeline([["FLUSHALL"], ["SET", "new", 1]])
     tools.run("backup", place)
     newer = dict(server.objects)
     require(older.keys() - newer.keys(), "the second backup has removed files")

@@ -10,9 +10,9 @@ import subprocess
 from pathlib import Path
 
 import harness
-import namespace
 from harness import require, wait_until
-from migration import start_node
+from support import namespace
+from support.imports import node_and_client
 
 MIB = 1 << 20
 
@@ -20,7 +20,7 @@ MIB = 1 << 20
 class Site:
     def __init__(self, binary):
         self.binary = binary
-        self.node, self.client = start_node(binary)
+        self.node, self.client = node_and_client(binary)
 
     def run(self, *words, code=0, says="", **variables):
         done = harness.run([self.binary, *map(str, words)],
@@ -29,7 +29,7 @@ class Site:
         return harness.as_json(done.stdout)
 
     def replace_data(self, size=MIB):
-        self.client.call_all([["FLUSHALL"], ["SET", "data", os.urandom(size)]])
+        self.client.pipeline([["FLUSHALL"], ["SET", "data", os.urandom(size)]])
 
     def generations(self, place):
         return [one["generation"] for one in self.run("backup", place, "--list", "--json")["generations"]]

@@ -10,10 +10,9 @@ import shutil
 import subprocess
 from pathlib import Path
 
-import full_disk
 import harness
-import namespace
 from harness import Node, require
+from support import disk_filling, namespace
 
 DISK_BYTES = 256 << 20
 
@@ -23,7 +22,7 @@ def copies_on_write(path):
 
 
 def started_node(binary, parent):
-    node = Node(binary, parent, flags=full_disk.FLAGS)
+    node = Node(binary, parent, flags=disk_filling.FLAGS)
     node.log = f"{harness.temporary_directory()}/log"
     return node.started()
 
@@ -59,8 +58,8 @@ def test(binary, arguments):
     if (mounted := harness.run(["mount", "-o", "loop", image, disk])).returncode != 0:
         return f"this machine cannot mount btrfs: {mounted.stderr.strip()}"
     try:
-        for delete in full_disk.flush_all, full_disk.delete_most:
-            full_disk.filled_to_the_last_byte(binary, started_node(binary, disk), disk, delete)
+        for delete in disk_filling.flush_all, disk_filling.delete_most:
+            disk_filling.filled_to_the_last_byte(binary, started_node(binary, disk), disk, delete)
         all_files_get_the_attribute(binary, disk)
         os.mkdir(f"{disk}/n1")  # as systemd does for StateDirectory=
         all_files_get_the_attribute(binary, disk)

@@ -11,61 +11,15 @@ import argparse
 import json
 import os
 import sys
-import threading
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import harness
-from harness import Closed, Connection, Failed, request, require
+from harness import require
+from support.writers import Writer, read_back
 
 FIRST_WRITE_WITHIN = 10  # seconds after a kill; an election takes 1 to 2 with the default timeouts, and may fail once
 CAUGHT_UP_WITHIN = 2000  # log entries
-
-
-class Writer(threading.Thread):
-    """Writes unique values one after the other. After an error it continues at another node with a new key."""
-
-    def __init__(self, number, ports):
-        super().__init__(daemon=True)
-        self.number = number
-        self.ports = ports
-        self.acknowledged = []  # (time, key, value)
-        self.unknown = 0
-        self.refused = 0
-        self.ending = False
-        self.crash = None
-
-    def run(self):
-        try:
-            self.work()
-        except Exception as error:  # shown by the main thread
-            self.crash = error
-
-    def work(self):
-        connection = None
-        at = self.number
-        n = 0
-        while not self.ending:
-            n += 1
-            key, value = f"w{self.number}:{n}", f"{self.number}-{n}-{'x' * (n % 50)}"
-            try:
-                if connection is None:
-                    connection = Connection(self.ports[at % len(self.ports)], 8)
-                answer = connection.ask("SET", key, value)
-            except (OSError, Closed):
-                connection, at = None, at + 1
-                self.unknown += 1
-                time.sleep(0.02)
-                continue
-            if answer == b"+OK\r\n":
-                self.acknowledged.append((time.monotonic(), key, value))
-            elif answer.startswith((b"-UNCERTAIN", b"-CLUSTERDOWN", b"-LOADING")):
-                self.unknown += answer.startswith(b"-UNCERTAIN")
-                self.refused += not answer.startswith(b"-UNCERTAIN")
-                connection.close()
-                connection, at = None, at + 1
-            else:
-                raise Failed(f"unexpected reply to SET: {answer!r}")
 
 
 def wait_for_writes(writers, count, when):
@@ -106,20 +60,6 @@ def hand_over(binary, cluster):
     shown = harness.run([binary, "cluster", "status", "--node", f"127.0.0.1:{other.port}"], 20).stdout
     require(all(f"n{n}" in shown for n in (1, 2, 3)) and max(map(len, shown.splitlines())) <= 100, shown)
     print(f"leadership transferred from node {leader.id} to node {transferee.id} in {done['ms']} ms")
-
-
-def read_back(node, expected):
-    connection = Connection(node.port, 30)
-    for begin in range(0, len(expected), 500):
-        part = expected[begin : begin + 500]
-        connection.send(b"".join(request("GET", key) for _, key, _ in part))
-        for _, key, value in part:
-            got = connection.reply()[0]
-            require(
-                got == b"$%d\r\n%s\r\n" % (len(value), value.encode()),
-                f"node {node.id} returns {got[:80]!r} for {key}, but the write of {value} was acknowledged",
-            )
-    connection.close()
 
 
 def same_state(cluster):

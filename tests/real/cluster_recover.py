@@ -9,10 +9,10 @@ import os
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-import harness  # noqa: E402
-from harness import Connection, Node, bulk, require, wait_until  # noqa: E402
-from replace import empty_node, serves_with  # noqa: E402
-from shards import CONFIGURATION, UNAVAILABLE, Operator  # noqa: E402
+import harness
+from harness import Connection, Node, bulk, require, wait_until
+from support.cluster_operator import Operator, empty_node, serves_with
+from support.exit_codes import CONFIGURATION, UNAVAILABLE
 
 USAGE = 2
 KEYS = [f"key {number}".encode() for number in range(500)]

@@ -15,8 +15,8 @@ import socketserver
 import threading
 
 import harness
-from admin_port import add_admin_ports, overview
 from harness import Connection, Node, require
+from support.admin import add_admin_ports, overview
 
 
 def read_words(file):

@@ -17,9 +17,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import harness
-from capped_nodes import PATIENCE, CappedNodes, cannot_be_capped, cpu_seconds
-from costly_commands import MAX_VALUE, NAMES_A_LIMIT, Recipe, key, long_word
 from harness import request, require
+from support.capped_nodes import PATIENCE, CappedNodes, cannot_be_capped, cpu_seconds
+from support.costly_commands import MAX_VALUE, NAMES_A_LIMIT, Recipe, key, long_word
 
 # The data directory of a single node of 0bb4e8c that has died of setbits(150), and again at each start.
 WEDGED = Path(__file__).parents[1] / "golden" / "wedged" / "setbits-0bb4e8c.tar.xz"

@@ -4,8 +4,8 @@ usage: forbidden_uring.py MNEME
 """
 
 import harness
-import sickness
 from harness import Connection, Node, bulk, require
+from support import sickness
 
 CONFIGURATION = 78
 VALUE = bytes(range(256)) * 4096

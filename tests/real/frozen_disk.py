@@ -11,8 +11,8 @@ import subprocess
 import urllib.request
 
 import harness
-import namespace
 from harness import Connection, Node, require
+from support import namespace
 
 
 def hang_and_recover(binary, disk):

@@ -6,31 +6,17 @@
 The disk is a small tmpfs in a mount namespace of the test.
 """
 
-import errno
 import itertools
 import os
-import random
-import shutil
 import subprocess
 
 import harness
-import namespace
 from harness import Connection, Node, bulk, require
+from support import namespace
+from support.disk_filling import (FLAGS, MIB, OK, VALUE_BYTES, delete_most, filled_to_the_last_byte, flush_all,
+                                  is_refusal, value_of)
 
-MIB = 1 << 20
 DISK_BYTES = 64 * MIB
-VALUE_BYTES = 20_000
-FLAGS = ["--segment", "2", "--checkpoint", "4"]
-OK = b"+OK\r\n"
-
-
-def value_of(number):
-    return random.Random(number).randbytes(VALUE_BYTES)
-
-
-def is_refusal(reply):
-    """A write that had waited for space would get UNCERTAIN instead."""
-    return reply.startswith(b"-OOM disk full")
 
 
 def require_only_reads(node, connection):
@@ -81,55 +67,6 @@ def filled_by_the_node(node):
     for number in kept:
         require(bulk(connection.ask("GET", f"key:{number}")) == value_of(number), f"key:{number} has its value")
     print(f"  {count * VALUE_BYTES // MIB} MiB of values fitted on {DISK_BYTES // MIB} MiB", flush=True)
-
-
-def take_last_byte(disk):
-    with open(f"{disk}/ballast", "ab", buffering=0) as ballast:
-        try:
-            while True:
-                ballast.write(bytes(MIB))
-        except OSError as error:
-            require(error.errno == errno.ENOSPC, f"the disk fills: {error}")
-
-
-def filled_to_the_last_byte(binary, node, disk, delete):
-    """The other program never gives its space back. delete(connection, count) must remove most values."""
-    count = 12 * MIB // VALUE_BYTES
-    connection = Connection(node.port)
-    for number in range(count):
-        require(connection.ask("SET", f"key:{number}", value_of(number)) == OK, "writes succeed")
-    harness.wait_until(lambda: int(node.info("storage")["disk_needed_bytes"]) <= 2 * MIB, 30, "the reserve is whole")
-
-    def is_full():
-        require(connection.ask("SAVE") == OK, "the node saves")
-        take_last_byte(disk)
-        return is_refusal(connection.ask("SET", "spare", "x"))
-
-    take_last_byte(disk)
-    harness.wait_until(is_full, 30, "writes are refused")
-    node.kill()
-    take_last_byte(disk)
-    connection = Connection(node.started().port)
-    require(connection.ask("DEL", "key:1") == b":1\r\n", "a deletion succeeds")
-    done = harness.run([binary, "backup", harness.temporary_directory(), "--node", f"127.0.0.1:{node.port}"], None)
-    require(done.returncode == 0, f"a backup succeeds on the full disk: {done.stderr}")
-
-    delete(connection, count)
-    for number in range(count // 2):
-        harness.wait_until(lambda: connection.ask("SET", f"new:{number}", value_of(number)) == OK, 30,
-                           "the space of deleted keys is used again")
-    require(node.terminate() == 0, "SIGTERM ends the node")
-    harness.require_intact(binary, node.data)
-    os.remove(f"{disk}/ballast")
-    shutil.rmtree(node.data)
-
-
-def flush_all(connection, _count):
-    require(connection.ask("FLUSHALL") == OK, "FLUSHALL succeeds")
-
-
-def delete_most(connection, count):
-    require(connection.ask("DEL", *(f"key:{n}" for n in range(count) if n % 10)).startswith(b":"), "DEL succeeds")
 
 
 def test(binary, arguments):

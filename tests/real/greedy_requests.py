@@ -11,11 +11,11 @@ import threading
 import time
 
 import harness
-from capped_nodes import PATIENCE, CappedNodes, cannot_be_capped
-from costly_commands import MIB, exchange
 from harness import require
-from memory_bound import CAPPED_BUDGET_MIB, within_bound
-from named_cases import Client, concurrently, passes, require_equal, select
+from support.capped_nodes import PATIENCE, CappedNodes, cannot_be_capped
+from support.costly_commands import MIB, exchange
+from support.peak_memory import CAPPED_BUDGET_MIB, within_bound
+from support.text_clients import concurrently, text_connection
 
 GREEDY_CLIENTS = 16
 GREEDY_CASES = 600
@@ -35,9 +35,9 @@ def set_long_values(cluster, node):
         return connection.reply()[0]
 
     replies = concurrently(ask, connections)
-    require_equal(replies, [b"+OK\r\n"] * clients, "the replies")
-    lengths = Client(node.port).pipeline([["STRLEN", n] for n in range(clients)])
-    require_equal(lengths, [len(value)] * clients, "the lengths")
+    assert replies == [b"+OK\r\n"] * clients, "the replies"
+    lengths = text_connection(node.port).pipeline([["STRLEN", n] for n in range(clients)])
+    assert lengths == [len(value)] * clients, "the lengths"
     cluster.require_alive()
 
 
@@ -73,15 +73,15 @@ def crowd(binary, program, shards):
     cluster = CappedNodes(binary, count=3, shards=shards, flags=["--election-timeout", "8000"])
     requests = list(printed_requests(program))
     greedy = [(name, data) for name, data in requests if name != "data"]
-    require_equal(len(greedy), GREEDY_CASES, "the number of requests")
+    assert len(greedy) == GREEDY_CASES, "the number of requests"
     waits, ended = [], threading.Barrier(GREEDY_CLIENTS + 1)
 
     def stand_by(port):
-        client = Client(port)
+        client = text_connection(port)
         while ended.n_waiting < GREEDY_CLIENTS and not ended.broken:
             began = time.monotonic()
-            require_equal(client.pipeline([["SET", "bystander", len(waits)], ["GET", "bystander"]]),
-                          ["OK", str(len(waits))], "the bystander's replies")
+            assert (client.pipeline([["SET", "bystander", len(waits)], ["GET", "bystander"]])
+                    == ["OK", str(len(waits))]), "the bystander's replies"
             waits.append(time.monotonic() - began)
             time.sleep(0.05)
 
@@ -105,7 +105,7 @@ def crowd(binary, program, shards):
 
     with within_bound(cluster):
         for _, data in requests[:-len(greedy)]:
-            require_equal(exchange(cluster.connect(), data).errors, [], "the errors for the data")
+            assert exchange(cluster.connect(), data).errors == [], "the errors for the data"
         concurrently(play, [cluster.nodes[n % 3] for n in range(GREEDY_CLIENTS + 1)])
         print(f"  the bystander had {len(waits)} round trips, the longest of {max(waits):.1f} s", flush=True)
         require(max(waits) < LONGEST_WAIT, "the bystander has waited too long")

@@ -1,30 +1,26 @@
-"""Helpers for the tests with real nodes: Node and Cluster start processes, Connection speaks RESP, main() runs a test.
+"""Helpers for the tests with real nodes: Node and Cluster start processes, Connection speaks RESP.
 
-    def test(binary, arguments):
-        node = Node(binary, harness.temporary_directory()).started()
-        require(Connection(node.port).ask("DBSIZE").startswith(b":"), "DBSIZE returns a number")
-
-    harness.main(test, 60)
+    node = Node(binary, harness.temporary_directory()).started()
+    require(Connection(node.port).call("DBSIZE") == 0, "a new node is empty")
 
 `Cluster(binary).start()` returns three nodes that serve. The benchmarks use the same classes (tests/bench/common.py).
 
 All processes listen only on loopback, and every wait has a time limit. At its end a test kills the processes that it
-has started and removes its temporary directories.
+has started and removes its temporary directories. Scripts import this file, too, so it does not need pytest.
 """
 
 import atexit
+import dataclasses
 import json
 import os
 import shutil
 import signal
 import socket
 import subprocess
-import sys
 import tempfile
 import time
 
 SKIPPED = 77  # ctest: SKIP_RETURN_CODE
-SECONDS_FOR_LOAD = 300  # added to the time limit of a whole test, because other tests share the machine
 LOOPBACK = "127.0.0.1"
 FIRST_SHARD = 2  # group 1 holds the shard map
 CLUSTER_VERSION = 7  # kClusterVersion of core/store/rules.h
@@ -32,9 +28,12 @@ CLUSTER_VERSION = 7  # kClusterVersion of core/store/rules.h
 # The cluster secret of all nodes that a test starts without --secret-file.
 os.environ["MNEME_SECRET"] = "what-the-nodes-of-these-tests-know"
 
+# Each entry is (scope, resource). A scope is the number of calls of mark() before the resource's owner was made.
 _processes = []
 _directories = []
 _reservations = []
+_logs = []
+_scope = 0
 _clean_up_from = os.getpid()
 
 
@@ -46,34 +45,55 @@ class Closed(Exception):
     """The other end closed the connection."""
 
 
+@dataclasses.dataclass(frozen=True)
+class ErrorReply:
+    text: str
+
+
 def require(condition, sentence):
+    __tracebackhide__ = True  # pytest shows the caller
     if not condition:
         raise Failed(sentence)
 
 
 def mark():
-    """Returns a value for clean_up(), which then spares all that exists now."""
-    return len(_processes), len(_directories), len(_reservations)
+    """Returns a value for clean_up(), which then spares all that exists now, and later processes of today's Nodes."""
+    global _scope
+    _scope += 1
+    return _scope
 
 
 @atexit.register
-def clean_up(since=(0, 0, 0)):
+def clean_up(since=0, until=float("inf")):
+    """Releases the processes, directories and ports that were made between two calls of mark()."""
     if os.getpid() != _clean_up_from:
         return
-    processes, directories, reservations = since
-    for process in _processes[processes:]:
+
+    def take(entries):
+        taken = [entry for entry in entries if since <= entry[0] < until]
+        for entry in taken:
+            entries.remove(entry)
+        return [resource for _, resource in taken]
+
+    for process in take(_processes):
         if process.poll() is None:
             process.kill()
             process.wait()
-    for path in _directories[directories:]:
+    for path in take(_directories):
         shutil.rmtree(path, ignore_errors=True)
-    for reservation in _reservations[reservations:]:
+    for reservation in take(_reservations):
         reservation.close()
+    take(_logs)
+
+
+def logs():
+    """Returns the log files of the processes that start() has started and clean_up() has not yet released."""
+    return list(dict.fromkeys(path for _, path in _logs))
 
 
 def temporary_directory(prefix="mneme-real-", parent=None):
     path = tempfile.mkdtemp(prefix=prefix, dir=parent)
-    _directories.append(path)
+    _directories.append((_scope, path))
     return path
 
 
@@ -87,7 +107,7 @@ def free_ports(count):
     for reservation in sockets:
         reservation.bind(("127.0.0.1", 0))
         reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    _reservations.extend(sockets)
+    _reservations.extend((_scope, reservation) for reservation in sockets)
     return [reservation.getsockname()[1] for reservation in sockets]
 
 
@@ -102,23 +122,34 @@ def wait_until(condition, seconds, what, interval=0.01):
         time.sleep(interval)
 
 
+def eventually(observe, is_right, subject, seconds=30):
+    """Polls observe() until is_right() accepts its result. A failure shows the last result."""
+    end = time.monotonic() + seconds
+    while not is_right(seen := observe()):
+        require(time.monotonic() < end, f"{subject} after {seconds} s: {seen!r:.300}")
+        time.sleep(0.02)
+
+
 def surroundings(changes):
     """Returns a copy of this process's environment with changed variables; None removes a variable."""
     return {name: value for name, value in {**os.environ, **changes}.items() if value is not None}
 
 
-def start(command, log, environment={}, **options):
+def start(command, log, environment={}, scope=None, **options):
     """Starts a process whose output goes to the file `log`."""
     with open(log, "ab") as out:
         process = subprocess.Popen(
             command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, env=surroundings(environment), **options
         )
-    return adopt(process)
+    scope = _scope if scope is None else scope
+    _logs.append((scope, str(log)))
+    _processes.append((scope, process))
+    return process
 
 
 def adopt(process):
     """Registers a process, which is then killed at the end of the test."""
-    _processes.append(process)
+    _processes.append((_scope, process))
     return process
 
 
@@ -159,9 +190,19 @@ def listens(port, ip=LOOPBACK):
 
 
 class Connection:
-    """A RESP client that returns replies as raw bytes."""
+    """A RESP client.
 
-    def __init__(self, port, seconds=20, host="127.0.0.1"):
+        ask(), ask_all(), reply()      return the raw bytes of replies
+        call(), pipeline(), multi()    return decoded replies, and fail on an error reply, also inside an array
+        attempt(), receive()           return decoded replies, with an ErrorReply for an error
+
+    A decoded reply is a list, bytes, an int or None; a map is a flat list. With `decode_responses` a string is a str
+    instead of bytes, decoded as Latin-1 so that any bytes are valid.
+    """
+
+    def __init__(self, port, seconds=20, host="127.0.0.1", decode_responses=False):
+        self.decode_responses = decode_responses
+        self.pushes = []  # the RESP3 push messages that receive() has skipped, decoded
         self.socket = socket.create_connection((host, port), timeout=seconds)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.buffer = bytearray()
@@ -232,6 +273,41 @@ class Connection:
         self.send(b"".join(request(*words) for words in commands))
         return [self.reply()[0] for _ in commands]
 
+    def _decode(self, raw, elements):
+        if elements is not None:
+            return [self._decode(*element) for element in elements]
+        if raw in (b"_\r\n", b"$-1\r\n", b"*-1\r\n"):
+            return None
+        if raw[:1] == b":":
+            return int(raw[1:-2])
+        if raw[:1] == b"-":
+            return ErrorReply(raw[1:-2].decode("latin-1"))
+        string = bulk(raw) if raw[:1] == b"$" else raw[1:-2]
+        return string.decode("latin-1") if self.decode_responses else string
+
+    def receive(self):
+        while (reply := self.reply())[0][:1] == b">":
+            self.pushes.append(self._decode(*reply))
+        return self._decode(*reply)
+
+    def attempt(self, *words):
+        self.send(request(*words))
+        return self.receive()
+
+    def pipeline(self, commands):
+        self.send(b"".join(request(*words) for words in commands))
+        replies = [self.receive() for _ in commands]
+        for words, reply in zip(commands, replies):
+            _require_no_error(words[0], reply)
+        return replies
+
+    def call(self, *words):
+        return self.pipeline([words])[0]
+
+    def multi(self, commands):
+        """Executes the commands as a transaction, and returns the reply to EXEC."""
+        return self.pipeline([["MULTI"], *commands, ["EXEC"]])[-1]
+
     def rest(self):
         """Returns all bytes until the other end closes the connection."""
         try:
@@ -239,6 +315,14 @@ class Connection:
                 self._fill()
         except Closed:
             return bytes(self.buffer[self.at :])
+
+
+def _require_no_error(command, reply):
+    if isinstance(reply, ErrorReply):
+        raise Failed(f"{command} -> {reply.text}")
+    if isinstance(reply, list):
+        for element in reply:
+            _require_no_error(command, element)
 
 
 def start_redis(directory, program="redis-server", flags=()):
@@ -296,6 +380,7 @@ class Node:
         self.command += list(flags)
         self.environment = dict(environment)  # environment variables to change; see surroundings()
         self.process = None
+        self.scope = _scope  # a node of a shared fixture outlives the test that restarts it
 
     @property
     def address(self):
@@ -306,7 +391,7 @@ class Node:
         return self.process.pid
 
     def start(self):
-        self.process = start(self.wrapper + self.command, self.log, self.environment)
+        self.process = start(self.wrapper + self.command, self.log, self.environment, self.scope)
 
     def started(self, seconds=20, connect=None):
         """Starts the node and waits until it serves commands."""
@@ -336,8 +421,8 @@ class Node:
 
         wait_until(ready, seconds, f"node {self.id} serves commands")
 
-    def connect(self, seconds):
-        return Connection(self.port, seconds, self.ip)
+    def connect(self, seconds=20, decode_responses=False):
+        return Connection(self.port, seconds, self.ip, decode_responses)
 
     def alive(self):
         return self.process is not None and self.process.poll() is None
@@ -465,27 +550,3 @@ def replicas_agree(nodes):
             first = digests.setdefault(group, {}).setdefault(state["applied"], state["digest"])
             require(first == state["digest"], f"the replicas of group {group} differ at index {state['applied']}")
     return all(len(indices) == 1 for indices in digests.values())
-
-
-def main(test, seconds):
-    """Runs test(binary, arguments) with a time limit. Exit code 0: passed, 1: failed, 77: skipped, test() said why."""
-    if len(sys.argv) < 2:
-        print(f"usage: {sys.argv[0]} MNEME [...]", file=sys.stderr)
-        sys.exit(2)
-
-    def out_of_time(*_):
-        raise Failed(f"the test took more than {seconds} s")
-
-    signal.signal(signal.SIGALRM, out_of_time)
-    if seconds:
-        seconds += SECONDS_FOR_LOAD
-        signal.alarm(seconds)
-    try:
-        skipped = test(os.path.abspath(sys.argv[1]), sys.argv[2:])
-    except Failed as failure:
-        print(f"FAILED: {failure}", flush=True)
-        sys.exit(1)
-    if skipped:
-        print(f"skipped: {skipped}", flush=True)
-        sys.exit(SKIPPED)
-    print("ok", flush=True)

@@ -3,30 +3,24 @@
 
     tests/real/import_and_export.py build/release/mneme [--server PROGRAM] [TEST...]
 """
-import argparse
-import contextlib
 import gzip
 import random
-import re
 import shutil
 import signal
 import subprocess
 import threading
 from pathlib import Path
 
-import generators
 import harness
-from differential import Generator
-from harness import require, wait_until
-from migration import (YEAR_MS, Client, Redis, collections, contents, fill, import_command, pairs, require_contents,
-                       run_import, start_node, stream)
-from sources import info
+from harness import Connection, require, wait_until
+from support import generators
+from support.contents import contents, pairs, require_contents
+from support.imports import Following, import_command, node_and_client, run_import
+from support.random_commands import Generator
+from support.redis_servers import Redis, folder_of
+from support.sample_data import YEAR_MS, collections, fill, stream
 
 LIBRARY = "#!lua name=l\nredis.register_function('f', function() return 7 end)"
-
-
-def folder_of(redis):
-    return Path(redis.call("CONFIG", "GET", "dir")[1].decode())
 
 
 def log_read_counts(redis):
@@ -41,7 +35,7 @@ def filled_redis(*flags):
     redis = Redis("--repl-diskless-sync-delay", 0, *flags)
     fill(redis)
     log_read_counts(redis)
-    redis.call_all([["DEL", "stream:disputed"], ["FUNCTION", "LOAD", LIBRARY], ["SELECT", 15], ["SET", "last", 1],
+    redis.pipeline([["DEL", "stream:disputed"], ["FUNCTION", "LOAD", LIBRARY], ["SELECT", 15], ["SET", "last", 1],
                     ["SELECT", 0]])
     return redis
 
@@ -63,60 +57,12 @@ def exported(node, *flags):
     return redis
 
 
-class Following:
-    def __init__(self, node, url, *flags):
-        self.node, self.url, self.flags = node, url, flags
-        self.log = Path(harness.temporary_directory(), "log")
-        self.process = harness.start(import_command(node, url, "--follow", *flags), self.log)
-        self.wait_for(lambda text: "following the source" in text)
-
-    def wait_for(self, condition):
-        def is_told():
-            require(self.process.poll() is None, f"the import has ended: {self.log.read_text()}")
-            return condition(self.log.read_text())
-        try:
-            wait_until(is_told, 120, "the import goes on")
-        except harness.Failed as failure:
-            raise harness.Failed(f"{failure}; its last words: {self.log.read_text()[-2000:]}")
-
-    def marker(self):
-        """Those of all masters, with line breaks between them."""
-        with contextlib.closing(Client(self.node.port)) as client:
-            client.call("SELECT", 15)
-            names = generators.strings_of(client.ask("KEYS", "mneme:import:position*"))[1]
-            return b"\n".join(client.call("GET", name) or b"" for name in names)
-
-    def catches_up(self, master):
-        state = info(master)
-        position = re.compile(rb"(?m)^\d+ (\d+) \d+ \d+ %s$" % state["master_replid"].encode())
-        self.wait_for(lambda _: (found := position.search(self.marker()))
-                      and int(found[1]) >= int(state["master_repl_offset"]))
-
-    def restarted(self, url=None):
-        self.process.kill()
-        return Following(self.node, url or self.url, *self.flags)
-
-    @contextlib.contextmanager
-    def paused(self):
-        self.process.send_signal(signal.SIGSTOP)
-        yield
-        self.process.send_signal(signal.SIGCONT)
-
-    def finish(self):
-        self.wait_for(lambda text: text.rfind("switch is safe") > text.rfind("do not switch"))
-        self.process.send_signal(signal.SIGINT)
-        self.ends(0, "imported")
-
-    def ends(self, code, says):
-        require(self.process.wait(60) == code and says in self.log.read_text(), self.log.read_text())
-
-
 def rdb_files(binary):
     redis = filled_redis()
-    redis.call_all([*collections("large", [f"{i:0300}" for i in range(2000)]), *stream("stream:large", range(9000)),
+    redis.pipeline([*collections("large", [f"{i:0300}" for i in range(2000)]), *stream("stream:large", range(9000)),
                     ["SET", "spooled", random.Random(1).randbytes(17 << 20), "PX", YEAR_MS], ["SAVE"]])
     file = folder_of(redis) / "dump.rdb"
-    node, mneme = start_node(binary, "--shards", "3")
+    node, mneme = node_and_client(binary, "--shards", "3")
     run_import(node, file, "--dry-run", says="can hold all keys")
     run_import(node, file, says="from 1 file")
     run_import(node, file, code=69, says="give --replace")
@@ -124,19 +70,19 @@ def rdb_files(binary):
     run_import(node, file, "--verify", says="different: 0")
     changes = [["SETRANGE", "sparse", 3 << 20, "end"], ["LSET", "list:large", 900, "x"], ["PERSIST", "hash:many"],
                ["DEL", "string:0"], ["ZINCRBY", "zset:many", 1, 2], ["XACK", "stream:many", "g", "1-0"]]
-    mneme.call_all(changes)
+    mneme.pipeline(changes)
     report = run_import(node, redis.url, "--verify", "--json", code=1)
     require({one["key"] for one in report["differing"]} == {words[1] for words in changes[1:]}
             and report["extra_keys"] == 1, f"the report is {report}")
-    redis.call_all(changes)
+    redis.pipeline(changes)
     require_equal(exported(node), redis)
 
 
 def comparison_of_times_and_functions(binary):
     redis = Redis("--repl-diskless-sync-delay", 0)
-    redis.call_all([["XADD", "jobs", "1-0", "f", "v"], ["XGROUP", "CREATE", "jobs", "g", 0],
+    redis.pipeline([["XADD", "jobs", "1-0", "f", "v"], ["XGROUP", "CREATE", "jobs", "g", 0],
                     ["XREADGROUP", "GROUP", "g", "c", "STREAMS", "jobs", ">"], ["FUNCTION", "LOAD", LIBRARY], ["SAVE"]])
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     run_import(node, redis.url)
     mneme.call("FUNCTION", "LOAD", "REPLACE", LIBRARY.replace("7", "6"))
     for source in redis.url, folder_of(redis) / "dump.rdb":
@@ -149,7 +95,7 @@ def comparison_of_times_and_functions(binary):
     for rule in "-dump", "+dump":  # compared in parts, and whole
         mneme.call("ACL", "SETUSER", "default", rule)
         run_import(node, file, "--verify", says="different: 0")
-    mneme.call_all([["HPEXPIRE", "h", YEAR_MS - 60_000, "FIELDS", 1, "g"],
+    mneme.pipeline([["HPEXPIRE", "h", YEAR_MS - 60_000, "FIELDS", 1, "g"],
                     ["XCLAIM", "jobs", "g", "c", 0, "1-0", "IDLE", 600_000, "JUSTID"]])
     for rule in "-dump", "+dump":
         mneme.call("ACL", "SETUSER", "default", rule)
@@ -159,9 +105,9 @@ def comparison_of_times_and_functions(binary):
 def values_beyond_a_reply(binary):
     """The cluster refuses DUMP of these, so --verify compares them in parts. A user without DUMP forces the same."""
     redis = filled_redis()
-    redis.call_all([*collections("large", [f"{i:0300}" for i in range(2000)]), *stream("stream:large", range(9000)),
+    redis.pipeline([*collections("large", [f"{i:0300}" for i in range(2000)]), *stream("stream:large", range(9000)),
                     ["SETRANGE", "long", 65 << 20, "end"]])
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     run_import(node, redis.url)
     run_import(node, redis.url, "--verify", says="different: 0")
     mneme.call("ACL", "SETUSER", "default", "-dump")
@@ -169,7 +115,7 @@ def values_beyond_a_reply(binary):
     changes = [["SETRANGE", "long", 64 << 20, "x"], ["LSET", "list:large", 1900, "x"], ["SADD", "set:large", "x"],
                ["HSET", "hash:large", f"{7:0300}", "x"], ["ZINCRBY", "zset:large", 1, f"{2:0300}"],
                ["XACK", "stream:many", "g", "1-0"], ["XDEL", "stream:large", "64000001-2"], ["SET", "list:many", 1]]
-    mneme.call_all(changes)
+    mneme.pipeline(changes)
     report = run_import(node, redis.url, "--verify", "--json", code=1)
     require({one["key"] for one in report["differing"]} == {words[1] for words in changes}, f"the report is {report}")
     mneme.call("ACL", "SETUSER", "default", "-lrange")
@@ -177,7 +123,7 @@ def values_beyond_a_reply(binary):
 
 
 def fields_that_expire(binary):
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     wait_until(lambda: mneme.ask("HSETEX", "h", "PX", YEAR_MS, "FIELDS", 1, "f", "v") == b":1\r\n", 20, "HSETEX works")
     mneme.call("HSET", "h", *range(600))
     expected = contents(mneme)
@@ -194,9 +140,9 @@ def fields_that_expire(binary):
 
 def bad_files(binary):
     redis = Redis()
-    redis.call_all([["SET", "first", 1], ["SELECT", 1], ["SET", "k", random.Random(1).randbytes(999)], ["SAVE"]])
+    redis.pipeline([["SET", "first", 1], ["SELECT", 1], ["SET", "k", random.Random(1).randbytes(999)], ["SAVE"]])
     whole = (folder_of(redis) / "dump.rdb").read_bytes()
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     file = Path(harness.temporary_directory(), "a file.rdb")
     run_import(node, file, code=2, says="No such file")
     for data, cause in [(b"", "is empty"), (b"BZh91AY&SY", "neither"), (whole[:-99], "too early, in the key 'k'"),
@@ -219,13 +165,13 @@ def bad_files(binary):
 
 def append_only_files(binary):
     redis = filled_redis("--appendonly", "yes", "--appendfsync", "no")
-    node, mneme = start_node(binary, "--shards", "3")
+    node, mneme = node_and_client(binary, "--shards", "3")
     for rewrites in (False, True):
         if rewrites:
             redis.call("BGREWRITEAOF")
             wait_until(lambda: b"aof_rewrite_in_progress:0" in redis.call("INFO"), 30, "the log is rewritten")
         # The first times of these keys have passed when the import replays them.
-        redis.call_all([["MULTI"], ["SET", "renewed", 1, "PX", 50], ["INCR", "renewed"],
+        redis.pipeline([["MULTI"], ["SET", "renewed", 1, "PX", 50], ["INCR", "renewed"],
                         ["PEXPIRE", "renewed", YEAR_MS], ["SET", "ended", 1, "PX", 50], ["INCR", "ended"], ["EXEC"],
                         ["SWAPDB", 0, 15], ["RPUSH", "after", "swap"], ["SWAPDB", 15, 0], ["MOVE", "string:1", 15],
                         ["RENAME", "list:many", "moved"], ["RENAME", "moved", "list:many"]])
@@ -240,25 +186,25 @@ def append_only_files(binary):
 
 def users_and_commands(binary):
     redis = Redis()
-    redis.call_all([["ACL", "SETUSER", "app", "on", ">s3cret", "~a*", "+@read", "(~b*", "+set)"], ["PFSELFTEST"],
+    redis.pipeline([["ACL", "SETUSER", "app", "on", ">s3cret", "~a*", "+@read", "(~b*", "+set)"], ["PFSELFTEST"],
                     ["ACL", "SETUSER", "open", "on", "nopass"]])
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     run_import(node, redis.url, "--dry-run", code=1, says="lacks the command pfselftest")
     run_import(node, redis.url, says="'open' needs no password")
     file = Path(harness.temporary_directory(), "users.acl")
     file.write_text("user filed on >s3cret\r\n\r\nuser wrong on s3cret\r\n", encoding="utf-8-sig")
     run_import(node, redis.url, "--acl-file", file, code=1, says="rule number 2")
     require(mneme.ask("AUTH", "open", "x").startswith(b"-"), "a user without a password is switched off")
-    mneme.call_all([["AUTH", "filed", "s3cret"], ["AUTH", "app", "s3cret"], ["SET", "b", 1]])
+    mneme.pipeline([["AUTH", "filed", "s3cret"], ["AUTH", "app", "s3cret"], ["SET", "b", 1]])
     require(mneme.ask("SET", "a", 1).startswith(b"-NOPERM"), "the rules have come along")
     redis.call("ACL", "SETUSER", "default", "-psync")
-    Client(node.port).call("FLUSHALL")
+    Connection(node.port).call("FLUSHALL")
     run_import(node, redis.url, "--follow", code=69, says="without --follow")
 
 
 def work(client, job):
     """Adds two jobs and completes one, so each lost or repeated write shows in a list or a counter."""
-    client.call_all([["LPUSH", "waiting", 2 * job, 2 * job + 1], ["BLMOVE", "waiting", "active", "RIGHT", "LEFT", 1],
+    client.pipeline([["LPUSH", "waiting", 2 * job, 2 * job + 1], ["BLMOVE", "waiting", "active", "RIGHT", "LEFT", 1],
                      ["EVAL", "redis.call('rpush', 'done', redis.call('rpop', KEYS[1]))", 1, "active"],
                      ["MULTI"], ["INCR", "completed"], ["HINCRBY", f"stats:{job % 50}", "runs", 1],
                      ["XADD", "events", "MAXLEN", "~", 200, "*", "job", job], ["PUBLISH", "news", job], ["EXEC"],
@@ -271,10 +217,10 @@ def job_queue(binary):
     redis.call("XGROUP", "CREATE", "events", "g", 0, "MKSTREAM")
     cluster = harness.Cluster(binary, shards=16, balance=True).start()
     first, second, _ = cluster.nodes
-    mneme, stopped = Client(second.port), threading.Event()
+    mneme, stopped = Connection(second.port), threading.Event()
 
     def keep_working():
-        client, job = Client(redis.port), 0
+        client, job = Connection(redis.port), 0
         while not stopped.wait(0.005):
             work(client, job := job + 1)
 
@@ -307,7 +253,7 @@ def job_queue(binary):
 def drawn_commands(binary):
     """Whatever form the source gives a write for its replicas, the cluster must end with the same data."""
     redis = Redis("--repl-diskless-sync-delay", 0)
-    node, _ = start_node(binary, "--shards", "3")
+    node, _ = node_and_client(binary, "--shards", "3")
     following = Following(node, redis.url)
     generator = Generator(1, list(generators.load(None, None)), False)
     writes = set(redis.call("ACL", "CAT", "write")) - set(redis.call("ACL", "CAT", "blocking"))
@@ -323,9 +269,9 @@ def drawn_commands(binary):
 def expiry_during_a_comparison(binary):
     """A key that has expired on the source is no difference, although the cluster waits for its DEL."""
     redis = Redis("--repl-diskless-sync-delay", 0, "--enable-debug-command", "yes")
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     following = Following(node, redis.url)
-    redis.call_all([["DEBUG", "SET-ACTIVE-EXPIRE", 0], ["SET", "kept", 1, "PX", YEAR_MS], ["SET", "brief", 1, "PX", 1]])
+    redis.pipeline([["DEBUG", "SET-ACTIVE-EXPIRE", 0], ["SET", "kept", 1, "PX", YEAR_MS], ["SET", "brief", 1, "PX", 1]])
     following.catches_up(redis)
     with following.paused():
         wait_until(lambda: redis.call("EXISTS", "brief") == 0, 20, "the key has expired")
@@ -339,13 +285,13 @@ def expiry_during_a_comparison(binary):
 def lost_backlog(binary):
     redis = Redis("--repl-backlog-size", "16kb", "--repl-diskless-sync", "no")
     redis.call("SET", "k", 1, "PX", YEAR_MS)
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     Following(node, redis.url).process.kill()
     run_import(node, redis.url, "--verify", says="is not finished")
     done = harness.run([binary, "export", "/dev/null", "--node", f"127.0.0.1:{node.port}"])
     require(done.returncode == 69 and "--finish" in done.stderr, f"held times are exported: {done}")
     wait_until(lambda: b"connected_slaves:0" in redis.call("INFO"), 20, "the source has lost its replica")
-    redis.call_all([["SET", "long", "x" * 20000]] * 50)
+    redis.pipeline([["SET", "long", "x" * 20000]] * 50)
     run_import(node, redis.url, "--follow", code=69, says="backlog")
     run_import(node, "--finish", code=1, says="lacks keys")
     require_contents(mneme, {b"k": (b"1", 365)})
@@ -354,18 +300,18 @@ def lost_backlog(binary):
 
 def refused_writes(binary):
     redis = Redis("--repl-diskless-sync-delay", 0)
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     mneme.call("FUNCTION", "LOAD", LIBRARY.replace("7", "6"))
     following = Following(node, redis.url)
-    redis.call_all([["FUNCTION", "LOAD", LIBRARY], ["PFADD", "seen", 1], ["PFCOUNT", "seen"], ["SET", "token", 1]])
+    redis.pipeline([["FUNCTION", "LOAD", LIBRARY], ["PFADD", "seen", 1], ["PFCOUNT", "seen"], ["SET", "token", 1]])
     following.wait_for(lambda text: "switch is safe" in text and mneme.call("EXISTS", "token"))
     run_import(node, redis.url, "--verify")
     told = len(following.log.read_text())
     redis.call("GETDEL", "token")
     following.wait_for(lambda text: "do not switch" in text[told:] or text.endswith("does not answer\n"))
-    redis.call_all([["SET", "k" * 70000, 1], ["HSET", "h", "f" * 70000, 1]])
+    redis.pipeline([["SET", "k" * 70000, 1], ["HSET", "h", "f" * 70000, 1]])
     following.wait_for(lambda text: text.count("is not copied") == 2)
-    redis.call_all([["FLUSHDB"], ["SET", "after", 1]])
+    redis.pipeline([["FLUSHDB"], ["SET", "after", 1]])
     following.catches_up(redis)
     following.process.kill()
     following = Following(node, redis.url)
@@ -380,9 +326,9 @@ def following_a_cluster(binary):
     buses = harness.free_ports(2)
     first, second = masters = [Redis("--cluster-enabled", "yes", "--cluster-port", bus, "--repl-diskless-sync-delay", 0)
                                for bus in buses]
-    first.call_all([["CLUSTER", "ADDSLOTSRANGE", 0, 8191], ["CLUSTER", "MEET", "127.0.0.1", second.port, buses[1]]])
+    first.pipeline([["CLUSTER", "ADDSLOTSRANGE", 0, 8191], ["CLUSTER", "MEET", "127.0.0.1", second.port, buses[1]]])
     second.call("CLUSTER", "ADDSLOTSRANGE", 8192, 16383)
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     wait_until(lambda: all(b"cluster_state:ok" in each.ask("CLUSTER", "INFO") for each in masters), 60, "Redis is up")
     first.call("INCR", "b")
     earlier = Following(node, first.url)
@@ -398,13 +344,13 @@ def failover_of_the_source(binary):
     buses = harness.free_ports(2)
     master, replica = [Redis("--cluster-enabled", "yes", "--cluster-port", bus, "--repl-diskless-sync-delay", 0,
                              "--cluster-node-timeout", 3000) for bus in buses]
-    master.call_all([["CLUSTER", "ADDSLOTSRANGE", 0, 16383], ["CLUSTER", "MEET", "127.0.0.1", replica.port, buses[1]]])
+    master.pipeline([["CLUSTER", "ADDSLOTSRANGE", 0, 16383], ["CLUSTER", "MEET", "127.0.0.1", replica.port, buses[1]]])
     name = master.call("CLUSTER", "MYID")
     wait_until(lambda: replica.ask("CLUSTER", "REPLICATE", name) == b"+OK\r\n", 60, "the replica knows its master")
     wait_until(lambda: master.ask("INCR", "n") == b":1\r\n", 60, "Redis is up")
     wait_until(lambda: master.call("SET", "m", 1) and b"%d" % replica.port in master.ask("CLUSTER", "SLOTS"), 60,
                "the master names its replica")
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     following = Following(node, master.url)
     master.call("INCR", "n")
     wait_until(lambda: master.call("WAIT", 1, 100) == 1, 60, "the replica has the write")
@@ -415,22 +361,6 @@ def failover_of_the_source(binary):
     following.wait_for(lambda _: mneme.call("GET", "n") == b"3")
     following.finish()
     require_contents(mneme, {b"m": (b"1", 0), b"n": (b"3", 0)})
-
-
-def run_tests(tests, binary, arguments):
-    parser = argparse.ArgumentParser()
-    parser.add_argument("--server", default=Redis.program)
-    parser.add_argument("tests", nargs="*")
-    options = parser.parse_args(arguments)
-    Redis.program = options.server
-    if not shutil.which(Redis.program):
-        return f"{Redis.program} is not installed"
-    for each in tests:
-        if each.__name__ in options.tests or not options.tests:
-            print(each.__name__, flush=True)
-            if reason := each(binary):
-                print(f"skipped: {each.__name__} {reason}", flush=True)
-            harness.clean_up()
 
 
 TESTS = (rdb_files, comparison_of_times_and_functions, values_beyond_a_reply, fields_that_expire, bad_files,

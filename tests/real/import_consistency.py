@@ -11,11 +11,11 @@ import time
 from pathlib import Path
 
 import harness
-from harness import require, wait_until
-from migration import (YEAR_MS, Client, Redis, contents, drafts, import_command, require_contents, run_import,
-                       start_node)
-from import_and_export import Following, run_tests
-from sources import FLAGS, PATIENCE, Member, await_cluster, info
+from harness import Connection, require, wait_until
+from support.contents import contents, require_contents
+from support.imports import Following, drafts, import_command, node_and_client, run_import
+from support.redis_servers import FLAGS, PATIENCE, Member, Redis, await_cluster, info
+from support.sample_data import YEAR_MS
 
 HOLD_MS = 6200 * YEAR_MS
 
@@ -26,9 +26,9 @@ def busy(server, commands_of):
     begun, stopped = threading.Event(), threading.Event()
 
     def keep_writing():
-        client, turn = Client(server.port), 0
+        client, turn = Connection(server.port), 0
         while not stopped.wait(0.002):
-            client.call_all(commands_of(turn))
+            client.pipeline(commands_of(turn))
             turn += 1
             begun.set()
 
@@ -52,14 +52,14 @@ def evicted(mneme):
 def source_of_hashes():
     """They take about 1 MB."""
     redis = Redis(*FLAGS)
-    redis.call_all([["HSET", f"user:{i}", "name", "n" * 1000, "visits", 0] for i in range(1000)])
+    redis.pipeline([["HSET", f"user:{i}", "name", "n" * 1000, "visits", 0] for i in range(1000)])
     return redis, [["HINCRBY", f"user:{i}", "visits", 1] for i in range(1000)]
 
 
 def a_cluster_that_evicts(binary):
     """The source has more than the cluster may hold."""
     redis, visits = source_of_hashes()
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     mneme.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "max-data", "300kb")
     log = Path(harness.temporary_directory(), "log")
     with busy(redis, lambda turn: visits[turn % 10::10]):
@@ -67,7 +67,7 @@ def a_cluster_that_evicts(binary):
         wait_until(lambda: process.poll() is not None or evicted(mneme), PATIENCE, "the import ends")
     require(evicted(mneme) == 0 and process.returncode == 69 and "max-data" in log.read_text(), log.read_text())
     require(all(mneme.call("HLEN", key) == 2 for key in mneme.call("KEYS", "user:*")), "all hashes are whole")
-    mneme.call_all([["FLUSHALL"], ["CONFIG", "SET", "max-data", "100mb"]])
+    mneme.pipeline([["FLUSHALL"], ["CONFIG", "SET", "max-data", "100mb"]])
     with busy(redis, lambda turn: visits[turn % 10::10]):
         following = Following(node, redis.url)
     following.finish()
@@ -76,14 +76,14 @@ def a_cluster_that_evicts(binary):
 
 def eviction_that_is_turned_on(binary):
     redis, visits = source_of_hashes()
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     following = Following(node, redis.url)
     following.catches_up(redis)
     mneme.call("CONFIG", "SET", "maxmemory-policy", "allkeys-random", "max-data", "300kb")
     following.process.kill()
     time.sleep(1)  # several rounds of eviction
     mneme.call("CONFIG", "SET", "max-data", 0)
-    redis.call_all(visits)
+    redis.pipeline(visits)
     following.restarted().finish()
     require_contents(mneme, contents(redis))
     mneme.call("CONFIG", "SET", "max-data", "300kb")
@@ -93,8 +93,8 @@ def eviction_that_is_turned_on(binary):
 def large_values_and_eviction(binary):
     """A value arrives whole or not at all, also if the cluster evicts between two of its pieces."""
     redis = Redis()
-    redis.call_all([["RPUSH", "list", *(f"{i:020000}" for i in range(300))], ["PEXPIRE", "list", YEAR_MS]])
-    node, mneme = start_node(binary)
+    redis.pipeline([["RPUSH", "list", *(f"{i:020000}" for i in range(300))], ["PEXPIRE", "list", YEAR_MS]])
+    node, mneme = node_and_client(binary)
 
     def stopped_between_pieces():
         process = harness.adopt(subprocess.Popen(import_command(node, redis.url, "--replace"), text=True,
@@ -107,7 +107,7 @@ def large_values_and_eviction(binary):
                 return True
             process.send_signal(signal.SIGCONT)
 
-        mneme.call_all([["DEL", "list"], ["RPUSH", "list", "old"]])
+        mneme.pipeline([["DEL", "list"], ["RPUSH", "list", "old"]])
         while process.poll() is None and not is_midway():
             time.sleep(0.001)
         return process if process.poll() is None else stopped_between_pieces()
@@ -129,17 +129,17 @@ def large_values_and_eviction(binary):
 def times_while_following(binary):
     redis = Redis(*FLAGS, "--enable-debug-command", "yes")
     sessions = [f"session:{i}" for i in range(20_000)]
-    redis.call_all([["DEBUG", "SET-ACTIVE-EXPIRE", 0], ["RPUSH", "jobs", 1], ["SET", "far", 1, "PX", 3000 * YEAR_MS],
+    redis.pipeline([["DEBUG", "SET-ACTIVE-EXPIRE", 0], ["RPUSH", "jobs", 1], ["SET", "far", 1, "PX", 3000 * YEAR_MS],
                     *(["SET", key, 1, "PX", YEAR_MS] for key in sessions)])
-    node, mneme = start_node(binary)
-    worker = Client(node.port)
+    node, mneme = node_and_client(binary)
+    worker = Connection(node.port)
     worker.send(harness.request("BLPOP", "jobs", 0))
     wait_until(lambda: info(mneme, "clients")["blocked_clients"] == "1", PATIENCE, "a worker waits")
     following = Following(node, redis.url)
     require(is_loading(worker.reply()[0]) and mneme.call("LLEN", "jobs") == 1, "a waiting worker takes no job")
 
     def has_true_times(keys):
-        return all(0.99 * YEAR_MS < ms < 1.01 * YEAR_MS for ms in mneme.call_all([["PTTL", key] for key in keys]))
+        return all(0.99 * YEAR_MS < ms < 1.01 * YEAR_MS for ms in mneme.pipeline([["PTTL", key] for key in keys]))
 
     with busy(redis, lambda turn: [["PEXPIRE", sessions[turn % 50], YEAR_MS]]):
         for _ in range(200):
@@ -147,7 +147,7 @@ def times_while_following(binary):
     redis.call("SET", "brief", 1, "PX", 1)  # the source sends no DEL for it
     following.catches_up(redis)
     wait_until(lambda: mneme.call("GET", "brief") is None, PATIENCE, "a key ends at its time")
-    shown = mneme.call_all([["MGET", "brief", "far"], ["EXISTS", "brief", "far"], ["KEYS", "[bf]*"]])
+    shown = mneme.pipeline([["MGET", "brief", "far"], ["EXISTS", "brief", "far"], ["KEYS", "[bf]*"]])
     require(shown == [[None, b"1"], 1, [b"far"]], f"a key whose time is over is hidden: {shown}")
     require("avg_ttl=0," in info(mneme, "keyspace")["db0"], "as on a replica of Redis, the mean time is unknown")
     require(abs(mneme.call("PEXPIRETIME", "far") - redis.call("PEXPIRETIME", "far")) < 60_000, "a far time stays")
@@ -162,13 +162,13 @@ def times_while_following(binary):
     following.process.kill()
     longest = "local most = 0 for _, k in ipairs(KEYS) do most = math.max(most, redis.call('pttl', k)) end return most"
     require(mneme.call("EVAL", longest, len(sessions), *sessions) < 1.01 * YEAR_MS, "the stored times are true")
-    require(mneme.call("SET", "brief", 2, "NX") == b"+OK\r\n", "clients can write when they are told to move")
+    require(mneme.call("SET", "brief", 2, "NX") == b"OK", "clients can write when they are told to move")
     require(mneme.call("ACL", "USERS") == [b"default"], "the import has left no mark")
 
 
 def a_killed_import(binary):
     redis = Redis(*FLAGS)
-    redis.call_all([["SET", "lock", "old", "PX", YEAR_MS], ["SET", "session", 1, "PX", YEAR_MS]])
+    redis.pipeline([["SET", "lock", "old", "PX", YEAR_MS], ["SET", "session", 1, "PX", YEAR_MS]])
     cluster = harness.Cluster(binary, shards=3).start()
     following = Following(cluster.nodes[0], redis.url)
     redis.call("PEXPIRE", "lock", 1000)
@@ -177,7 +177,7 @@ def a_killed_import(binary):
     cluster.kill()
     cluster.start()
     for node in cluster.nodes:
-        mneme = Client(node.port)
+        mneme = Connection(node.port)
         require(is_loading(mneme.ask("SET", "lock", "new", "NX")), "the cluster takes no write after a restart")
         wait_until(lambda: mneme.ask("GET", "lock") == b"$-1\r\n", PATIENCE, "the lock ends")
         require(round(mneme.call("PTTL", "session") / YEAR_MS) == 1, "a time to live is true")
@@ -187,14 +187,14 @@ def a_killed_import(binary):
     done = harness.run([binary, "backup", harness.temporary_directory(), "--node", node.address], PATIENCE)
     require(done.returncode == 69 and "--finish" in done.stderr, f"no backup has held times: {done}")
     run_import(node, "--finish", says="the import is finished")
-    require(mneme.call("SET", "lock", "new", "NX") == b"+OK\r\n", "the lock is free")
+    require(mneme.call("SET", "lock", "new", "NX") == b"OK", "the lock is free")
     require_contents(mneme, {b"lock": (b"new", 0), b"session": (b"1", 365)})
 
 
 def writers_beside_a_copy(binary):
     redis = Redis("--repl-diskless-sync-delay", 2)
     redis.call("SET", "k", "old")
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
 
     def waiting_import():
         process = harness.start(import_command(node, redis.url), f"{harness.temporary_directory()}/log")
@@ -213,7 +213,7 @@ def writers_beside_a_copy(binary):
 def nothing_to_finish(binary):
     redis = Redis(*FLAGS)
     redis.call("SET", "k", 1)
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     run_import(node, "--finish", code=69, says="no unfinished import")
     Following(node, redis.url).process.kill()
     mneme.call("FLUSHALL")
@@ -229,7 +229,7 @@ def an_import_of_an_older_release(binary):
     """Such an import has left held times and its position, but has kept neither clients nor eviction out."""
     redis = Redis(*FLAGS)
     redis.call("SET", "session", 1, "PX", YEAR_MS)
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
 
     def leave_unfinished():
         mneme.call("FLUSHALL")
@@ -241,7 +241,7 @@ def an_import_of_an_older_release(binary):
     Following(node, redis.url).finish()
     require_contents(mneme, contents(redis))
     leave_unfinished()
-    mneme.call_all([["CONFIG", "SET", "maxmemory-policy", "allkeys-lru"], ["HSET", "h", "f", 1],
+    mneme.pipeline([["CONFIG", "SET", "maxmemory-policy", "allkeys-lru"], ["HSET", "h", "f", 1],
                     ["HPEXPIRE", "h", HOLD_MS + YEAR_MS, "FIELDS", 1, "f"]])
     run_import(node, redis.url, "--follow", code=69, says="may have evicted")
     run_import(node, "--finish")
@@ -255,8 +255,8 @@ def an_import_of_an_older_release(binary):
 def a_source_that_renames(binary):
     keys = 5000
     redis = Redis()
-    redis.call_all([["SET", f"0:{i}", i] for i in range(keys)])
-    node, mneme = start_node(binary)
+    redis.pipeline([["SET", f"0:{i}", i] for i in range(keys)])
+    node, mneme = node_and_client(binary)
     places = [0] * keys
 
     def renames(turn):
@@ -281,15 +281,15 @@ def a_source_that_renames(binary):
 def a_source_that_saves(binary):
     """A save resets the counter of changes, so it could hide writes, or make a quiet source look busy."""
     redis = Redis()
-    redis.call_all([["SET", "k", 1], ["ACL", "SETUSER", "default", "-psync"]])
-    node, mneme = start_node(binary)
+    redis.pipeline([["SET", "k", 1], ["ACL", "SETUSER", "default", "-psync"]])
+    node, mneme = node_and_client(binary)
     for write, code, says in ((["GET", "k"], 0, "had no writes"), (["INCR", "k"], 1, "may have had writes")):
         mneme.call("CLIENT", "PAUSE", 1000 * PATIENCE, "WRITE")
         redis.call("CONFIG", "RESETSTAT")
         process = harness.adopt(subprocess.Popen(import_command(node, redis.url, "--replace", "--no-users"), text=True,
                                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT))
         wait_until(lambda: "cmdstat_dump" in info(redis, "commandstats"), PATIENCE, "the import has read the key")
-        redis.call_all([write, ["SAVE"]])
+        redis.pipeline([write, ["SAVE"]])
         mneme.call("CLIENT", "UNPAUSE")
         output = process.communicate(timeout=PATIENCE)[0]
         require(process.returncode == code and says in output, output)
@@ -298,7 +298,7 @@ def a_source_that_saves(binary):
 def masters_have_no_common_moment(binary):
     first = Member([], slots=(0, 8191))
     second = Member([first], slots=(8192, 16383))
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     await_cluster([first, second])
     with busy(first, lambda _: [["INCR", "b"]] * 10):
         run_import(node, first.url, code=1, says="each master was copied at its own moment")

@@ -10,16 +10,18 @@ import time
 from pathlib import Path
 
 import harness
-from harness import require, wait_until
-from migration import YEAR_MS, Client, Redis, contents, require_contents, run_import, start_node
-from import_and_export import Following, folder_of, run_tests
-from sources import FLAGS, PATIENCE, Member, await_cluster, await_replica, knows, move_slot, replica_of
+from harness import Connection, require, wait_until
+from support.contents import contents, require_contents
+from support.imports import Following, node_and_client, run_import
+from support.redis_servers import (FLAGS, PATIENCE, Member, Redis, await_cluster, await_replica, folder_of, knows,
+                                   move_slot, replica_of)
+from support.sample_data import YEAR_MS
 
 
 def followed(binary, *flags):
     redis = Redis(*FLAGS, *flags)
     redis.call("SET", "first", 1)
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     return redis, mneme, Following(node, redis.url)
 
 
@@ -45,12 +47,12 @@ def forms_in_a_log(binary):
         MOVE k 1
         SELECT 1
         MOVE k 0""")))
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     run_import(node, file, "--dry-run", says="lacks no command")
     run_import(node, file)
     renewed, ended, lasting = mneme.call("HPEXPIRETIME", "h", "FIELDS", 3, "renewed", "ended", "px")
     require(abs(renewed - later) < 60_000 and (ended, lasting) == (-2, -1), f"{renewed} {ended} {lasting}")
-    require(mneme.call_all([["HGET", "h", "px"], ["GET", "k"], ["XRANGE", "s", "-", "+"]])
+    require(mneme.pipeline([["HGET", "h", "px"], ["GET", "k"], ["XRANGE", "s", "-", "+"]])
             == [b"1", b"v", [[b"2-0", [b"limit", b"keepref"]]]], "all writes are applied")
     mneme.call("FLUSHALL")
     file.write_bytes(b"".join(harness.request(*words) for words in lines("""
@@ -119,7 +121,7 @@ def documents_in_a_log(binary):
         JSON.SET deep $.a.b 1
         JSON.NUMINCRBY large $.n 1""")
     file = Path(harness.temporary_directory(), "appendonly.aof")
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
 
     def refused(commands, base=b"", code=1):
         mneme.call("FLUSHALL")
@@ -142,8 +144,8 @@ def documents_of_another_module(binary):
     redis, mneme, following = followed(binary, "--rename-command", "HSET", "JSON.SET",
                                        "--rename-command", "HDEL", "JSON.DEL")
     for key in ("plain", "last", "timed", "renewed", "filtered"):
-        redis.call_all([["JSON.SET", key, "$", "{}"], ["JSON.SET", key, "$.a", 1]])
-    redis.call_all(lines("""
+        redis.pipeline([["JSON.SET", key, "$", "{}"], ["JSON.SET", key, "$.a", 1]])
+    redis.pipeline(lines("""
         JSON.DEL last $.a
         EXPIRE timed 100000
         JSON.SET timed $ 2
@@ -155,14 +157,14 @@ def documents_of_another_module(binary):
         EXEC"""))
     following.catches_up(redis)
     following.finish()
-    fetched = {key for key in mneme.call("KEYS", "*") if mneme.call("TYPE", key) == b"+hash\r\n"}
+    fetched = {key for key in mneme.call("KEYS", "*") if mneme.call("TYPE", key) == b"hash"}
     require(fetched == {b"last", b"timed", b"filtered"}, f"the import has fetched {fetched}")
     require(mneme.call("JSON.MGET", "plain", "renewed", ".") == [b'{"a":1}', b"2"], "and has repeated the other writes")
 
 
 def a_source_that_refuses_dump(binary):
     redis, _, following = followed(binary)
-    redis.call_all(lines("ACL SETUSER default -dump\nSADD set a b\nSORT set BY none* ALPHA STORE ties"))
+    redis.pipeline(lines("ACL SETUSER default -dump\nSADD set a b\nSORT set BY none* ALPHA STORE ties"))
     following.wait_for(lambda text: "except those of the warnings" in text and "'ties'" in text)
     following.process.send_signal(signal.SIGINT)
     following.ends(1, "lacks 1 write")
@@ -173,12 +175,12 @@ def fields_that_are_renewed(binary):
     if not knows(redis, "hsetex"):
         return "needs Valkey 9 or Redis 8"
     many = [word for i in range(3000) for word in (i, "v" * 300)]
-    redis.call_all([["HSETEX", "large", "PX", YEAR_MS, "FIELDS", 3000, *many], ["HSET", "copied", "other", 1],
+    redis.pipeline([["HSETEX", "large", "PX", YEAR_MS, "FIELDS", 3000, *many], ["HSET", "copied", "other", 1],
                     ["HSETEX", "copied", "PX", YEAR_MS, "FIELDS", 1, 2999, "v"]])
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     following = Following(node, redis.url)
     with following.paused():
-        redis.call_all([["RESTORE", "restored", 0, redis.call("DUMP", "copied")], ["MULTI"],
+        redis.pipeline([["RESTORE", "restored", 0, redis.call("DUMP", "copied")], ["MULTI"],
                         ["HSETEX", "late", "PX", 100, "FIELDS", 1, 2999, "v"],
                         ["HPEXPIRE", "late", YEAR_MS, "FIELDS", 1, 2999], ["EXEC"]])
         time.sleep(0.2)
@@ -206,15 +208,15 @@ def unknown_types(binary):
     redis = Redis(*FLAGS)
     if not knows(redis, "arset"):
         return "needs Redis 8.8"
-    redis.call_all([["ARSET", "array", 5, "short", 7, 1.5, "long" * 20], ["ARINSERT", "array", "x"], ["SET", "k", 1],
+    redis.pipeline([["ARSET", "array", 5, "short", 7, 1.5, "long" * 20], ["ARINSERT", "array", "x"], ["SET", "k", 1],
                     ["VADD", "vectors", "VALUES", 2, 1, 1, "e"], ["SET", "replaced", 1], ["SAVE"]])
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     for source in (redis.url, folder_of(redis) / "dump.rdb"):
         run_import(node, source, code=1, says="lacks 2 keys")
         run_import(node, source, "--replace", "--skip-unknown", says="skipped 2 keys")
         mneme.call("FLUSHALL")
     following = Following(node, redis.url, "--skip-unknown", "--verify")
-    redis.call_all([["COPY", "array", "replaced", "REPLACE"], ["RENAME", "array", "other"],
+    redis.pipeline([["COPY", "array", "replaced", "REPLACE"], ["RENAME", "array", "other"],
                     ["VADD", "vectors", "VALUES", 2, 1, 2, "f"]])
     following.finish()
     require_contents(mneme, {b"k": (b"1", 0)})
@@ -223,16 +225,16 @@ def unknown_types(binary):
 def users_that_change(binary):
     redis, mneme, following = followed(binary)
     lacking = "-delex" if knows(redis, "delex") else "-cluster|bumpepoch"
-    redis.call_all([["ACL", "SETUSER", name, "on", ">old", "~*", "+@all"] for name in ("changed", "deleted")])
+    redis.pipeline([["ACL", "SETUSER", name, "on", ">old", "~*", "+@all"] for name in ("changed", "deleted")])
     following.wait_for(lambda _: b"deleted" in following.marker())
     following = following.restarted()
-    redis.call_all([["ACL", "DELUSER", "deleted"], ["ACL", "SETUSER", "changed", "<old", ">new"],
+    redis.pipeline([["ACL", "DELUSER", "deleted"], ["ACL", "SETUSER", "changed", "<old", ">new"],
                     ["ACL", "SETUSER", "added", "on", ">new", "~*", "+@all", lacking, "-set", f"(~a +@all {lacking})"]])
     following.finish()
     for name, password, reply in (("deleted", "old", b"-"), ("changed", "old", b"-"), ("changed", "new", b"+"),
                                   ("added", "new", b"+")):
         require(mneme.ask("AUTH", name, password)[:1] == reply, f"AUTH {name} {password}")
-    mneme.call_all([["INCR", "b"], ["SET", "a", 1]])
+    mneme.pipeline([["INCR", "b"], ["SET", "a", 1]])
     require(all(b"NOPERM" in reply for reply in mneme.ask_all([["SET", "b", 1], ["CAS", "b", 1, 2]])), "SET is denied")
 
 
@@ -244,7 +246,7 @@ def a_source_that_evicts(binary):
 
 def failover_picks_the_real_replica(binary):
     master, mneme, following = followed(binary)
-    master.call_all([["INCR", "n"], ["FAILOVER"], ["INCR", "n"]])
+    master.pipeline([["INCR", "n"], ["FAILOVER"], ["INCR", "n"]])
     following.wait_for(lambda text: "aborted the failover" in text)
     replica = replica_of(master)
     replica.process.send_signal(signal.SIGSTOP)
@@ -265,7 +267,7 @@ def the_import_is_no_good_replica(binary):
     master, _, following = followed(binary, "--shutdown-timeout", 3600)
     master.call("CONFIG", "SET", "min-replicas-to-write", 1)
     following.wait_for(lambda _: master.ask("INCR", "n").startswith(b"-NOREPLICAS"))
-    master.call_all([["CONFIG", "SET", "min-replicas-to-write", 0], ["INCR", "n"]])
+    master.pipeline([["CONFIG", "SET", "min-replicas-to-write", 0], ["INCR", "n"]])
     following.catches_up(master)
     master.process.terminate()
     require(master.process.wait(PATIENCE) == 0, "the source does not wait for the import")
@@ -278,9 +280,9 @@ def under_sentinel(binary):
     (folder / "conf").write_text(f"port {port}\nbind 127.0.0.1\nsentinel monitor m 127.0.0.1 {master.port} 1\n")
     harness.start([Redis.program, folder / "conf", "--sentinel"], folder / "log")
     wait_until(lambda: master.call("PUBSUB", "CHANNELS"), PATIENCE, "Sentinel watches")
-    sentinel = Client(port)
+    sentinel = Connection(port)
     sentinel.call("SENTINEL", "DEBUG", "INFO-PERIOD", 200, "PUBLISH-PERIOD", 500)
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     run_import(node, f"redis://127.0.0.1:{port}", code=2, says="is a Sentinel")
     following = Following(node, master.url)
     following.wait_for(lambda text: "switch is safe" in text)
@@ -288,7 +290,7 @@ def under_sentinel(binary):
     wait_until(lambda: ":master" in harness.run(["redis-cli", "-p", str(replica.port), "INFO"]).stdout
                and ":slave" in harness.run(["redis-cli", "-p", str(master.port), "INFO"]).stdout, PATIENCE,
                "the roles have changed")
-    promoted = Client(replica.port)  # Sentinel closes the connections of clients
+    promoted = Connection(replica.port)  # Sentinel closes the connections of clients
     promoted.call("SET", "after", 1)
     following.catches_up(promoted)
     following.finish()
@@ -299,9 +301,9 @@ def under_sentinel(binary):
 def two_masters(binary):
     master = Redis(*FLAGS)
     replica = replica_of(master)
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     following = Following(node, master.url, "--verify")
-    replica.call_all([["REPLICAOF", "NO", "ONE"], ["SET", "kept", 1]])
+    replica.pipeline([["REPLICAOF", "NO", "ONE"], ["SET", "kept", 1]])
     master.call("SET", "lost", 1)
     following.wait_for(lambda text: "is a master now" in text and mneme.call("EXISTS", "lost"))
     replica.call("ACL", "SETUSER", "default", "-info")
@@ -331,10 +333,10 @@ def a_source_that_restarts_with_less(binary):
 def slots_that_move(binary):
     giver = Member([], slots=(0, 16383))
     taker = Member([giver])
-    node, mneme = start_node(binary)
+    node, mneme = node_and_client(binary)
     await_cluster([giver, taker])
     for is_atomic, tag in ((True, "{a}"), (False, "{b}")):
-        giver.call_all([["SET", f"{tag}{i}", i] for i in range(50)])
+        giver.pipeline([["SET", f"{tag}{i}", i] for i in range(50)])
         following = Following(node, giver.url)
         following.wait_for(lambda text: "switch is safe" in text)
         with following.paused():

@@ -11,13 +11,15 @@ import random
 import shutil
 import time
 
-import generators
 import harness
-from differential import Generator
-from harness import require, wait_until
-from migration import READERS, YEAR_MS, Client, Redis
-from import_and_export import Following
-from sources import FLAGS, PATIENCE, Member, await_cluster, await_replica, info, knows, move_slot, replica_of
+from harness import Connection, require, wait_until
+from support import generators
+from support.contents import READERS
+from support.imports import Following
+from support.random_commands import Generator
+from support.redis_servers import (FLAGS, PATIENCE, Member, Redis, await_cluster, await_replica, info, knows, move_slot,
+                                   replica_of)
+from support.sample_data import YEAR_MS
 
 SHORT_MS = 200
 # Beside the commands of differential.py: short times, and commands that only some servers have.
@@ -37,7 +39,7 @@ def years(ms):
 
 def value_of(client, key):
     """Leaves out the counters of groups, which no replica learns exactly."""
-    kind = client.call("TYPE", key)[1:-2]
+    kind = client.call("TYPE", key)
     if kind == b"hash":
         wait_until(lambda: len(client.call("HKEYS", key)) == client.call("HLEN", key), PATIENCE,
                    "the server has deleted the expired fields")
@@ -122,11 +124,11 @@ class Migration:
         """The replica lacks the last writes, which the import may have. The new copy would hide earlier errors."""
         self.settle()
         self.compare(is_followed=True)
-        self.replica.call_all([["CONFIG", "SET", "masterauth", "wrong"], ["CLIENT", "KILL", "TYPE", "master"]])
+        self.replica.pipeline([["CONFIG", "SET", "masterauth", "wrong"], ["CLIENT", "KILL", "TYPE", "master"]])
         self.write()
         self.master.process.kill()
         self.master = self.replica
-        self.master.call_all([["CLUSTER", "FAILOVER", "TAKEOVER"] if self.is_cluster else ["REPLICAOF", "NO", "ONE"],
+        self.master.pipeline([["CLUSTER", "FAILOVER", "TAKEOVER"] if self.is_cluster else ["REPLICAOF", "NO", "ONE"],
                               ["CONFIG", "SET", "masterauth", ""]])
         self.add_replica()
 
@@ -182,7 +184,7 @@ class Migration:
         """Waits until the short times have passed, and the import has the deletions that they cause."""
         time.sleep(SHORT_MS / 1000)
         self.following.catches_up(self.master)
-        ours = Client(self.target.nodes[0].port)
+        ours = Connection(self.target.nodes[0].port)
         for database in [0] if self.is_cluster else range(16):  # KEYS hides an expired key, but only a read deletes it
             ours.call("SELECT", database)
             self.master.ask_all([["SELECT", database], *(["EXISTS", key] for key in ours.call("KEYS", "{t}*"))])
@@ -191,7 +193,7 @@ class Migration:
         self.following.wait_for(lambda _: b"{t}" not in self.following.marker())  # no key is stale
 
     def compare(self, is_followed):
-        ours, theirs = data_of(Client(self.target.nodes[0].port), range(16), is_followed), {}
+        ours, theirs = data_of(Connection(self.target.nodes[0].port), range(16), is_followed), {}
         for master in (self.master, *self.steady):
             theirs |= data_of(master, [0] if self.is_cluster else range(16))
         # A replica of Redis repeats SORT, and orders ties in its own way. So a failover changes these two keys without

@@ -10,8 +10,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import harness
-from certificates import Authority
 from harness import Connection, Node, request, require
+from support.certificates import Authority
 
 CLIENTS = 16
 VISITS = 6  # connections of each client

@@ -7,15 +7,14 @@ import os
 import time
 
 import harness
-from harness import require, wait_until
-from migration import Client
+from harness import Connection, require, wait_until
 
 HOUR = 3600
 
 
 def untouching(port, *setup):
-    client = Client(port, 60)
-    client.call_all([["CLIENT", "NO-TOUCH", "ON"], *setup])
+    client = Connection(port, 60)
+    client.pipeline([["CLIENT", "NO-TOUCH", "ON"], *setup])
     return client
 
 
@@ -37,7 +36,7 @@ def ways_to_use(key):
 
 
 def idle_times(cluster):
-    clients = [Client(port, 60) for port in cluster.ports]
+    clients = [Connection(port, 60) for port in cluster.ports]
     first = clients[0]
     began = time.monotonic()
     first.call("SET", "key", "value")
@@ -52,7 +51,7 @@ def idle_times(cluster):
     def is_used_by(client, pipeline):
         first.call("RESTORE", "key", 0, payload, "REPLACE", "IDLETIME", HOUR)
         wait_until(lambda: harness.replicas_agree(cluster.nodes), 30, "all replicas have applied RESTORE")
-        client.call_all(pipeline)
+        client.pipeline(pipeline)
         wait_until(lambda: harness.replicas_agree(cluster.nodes), 30, "all replicas have applied the pipeline")
         answers = {asked.call("OBJECT", "IDLETIME", "key") < HOUR for asked in clients}
         require(len(answers) == 1, f"all nodes agree after {pipeline}")
@@ -70,7 +69,7 @@ def idle_times(cluster):
                   ["SELECT", 1], ["SET", "key", "another"], ["SELECT", 0]]
         require(not is_used_by(client, looks), "a look at a key is no use of it")
         asking = ["OBJECT", "IDLETIME", "key"]
-        before, _, after = client.call_all([asking, ["GET", "key"], asking])
+        before, _, after = client.pipeline([asking, ["GET", "key"], asking])
         require(before >= HOUR > after, f"a pipeline sees its own uses in order: {before}, {after}")
         require(is_used_by(quiet, [["TOUCH", "key"]]), "TOUCH counts also with NO-TOUCH")
         require(is_used_by(quiet, [["DEL", "key"], ["SET", "key", "new"]]), "so does a creation")
@@ -80,16 +79,16 @@ def idle_times(cluster):
 
 
 def frequencies(cluster):
-    clients = [Client(port, 60) for port in cluster.ports]
+    clients = [Connection(port, 60) for port in cluster.ports]
     set_policy(clients, "allkeys-lfu")
 
     def seen(key):
         return {client.call("OBJECT", "FREQ", key) for client in clients}
 
-    clients[0].call_all([["SET", key, 0] for key in ("new", "read", "written", "swept")])
+    clients[0].pipeline([["SET", key, 0] for key in ("new", "read", "written", "swept")])
     for port, client in zip(cluster.ports, clients):
-        client.call_all([["READONLY"], *[["GET", "read"]] * 350, *[["INCR", "written"]] * 35])
-        untouching(port).call_all([["GET", "swept"], ["INCR", "swept"]] * 50)
+        client.pipeline([["READONLY"], *[["GET", "read"]] * 350, *[["INCR", "written"]] * 35])
+        untouching(port).pipeline([["GET", "swept"], ["INCR", "swept"]] * 50)
         require(b"idle time not tracked" in client.ask("OBJECT", "IDLETIME", "new"), "IDLETIME is refused under LFU")
     require(seen("new") == seen("swept") == {5}, "a new key has 5, and NO-TOUCH leaves that")
     # The counts may have halved meanwhile. Valkey has about 10 after 100 uses, and about 19 after 1,000.
@@ -102,18 +101,18 @@ def frequencies(cluster):
 
 
 def a_sweep_spares_hot_keys(cluster):
-    clients = [Client(port, 60) for port in cluster.ports]
+    clients = [Connection(port, 60) for port in cluster.ports]
     writer = clients[0]
     writer.call("FLUSHALL")
     set_policy(clients, "allkeys-lru")
     hot, cold = [f"hot:{n}" for n in range(400)], [f"cold:{n}" for n in range(2000)]
-    writer.call_all([["SET", key, os.urandom(500)] for key in hot + cold])
+    writer.pipeline([["SET", key, os.urandom(500)] for key in hot + cold])
     wait_until(lambda: harness.replicas_agree(cluster.nodes), 30, "all replicas have the keys")
     time.sleep(0.05)
-    clients[1].call_all([["GET", key] for key in hot])
+    clients[1].pipeline([["GET", key] for key in hot])
     time.sleep(0.05)
     for port in cluster.ports:
-        untouching(port).call_all([["GET", key] for key in cold])
+        untouching(port).pipeline([["GET", key] for key in cold])
     writer.call("CONFIG", "SET", "max-data", 1000 * 640)
     wait_until(lambda: writer.call("DBSIZE") <= 1100, 60, "the keys fit the bound")
     left = writer.call("EXISTS", *hot)

@@ -7,10 +7,10 @@
 import argparse
 import shutil
 
-import generators
 import harness
-from differential import Generator, shown
 from harness import Connection, require
+from support import generators
+from support.random_commands import Generator, shown
 
 SETTING = "notify-keyspace-events"
 MARK = ["MSET", "mark", "1"]

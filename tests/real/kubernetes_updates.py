@@ -18,8 +18,8 @@ from pathlib import Path
 import yaml
 
 import harness
-import namespace
 from harness import require, wait_until
+from support import namespace
 
 DEPLOY = Path(__file__).parents[2] / "docs/deploy"
 MANIFEST = list(yaml.safe_load_all((DEPLOY / "kubernetes.yaml").read_text()))

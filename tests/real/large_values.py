@@ -16,8 +16,8 @@ import sys
 import time
 
 import harness
-from capped_nodes import cannot_be_capped, cpu_seconds
 from harness import Node, request, require
+from support.capped_nodes import cannot_be_capped, cpu_seconds
 
 MIB = 1 << 20
 ELEMENT_BYTES = 1000

@@ -10,8 +10,8 @@ import subprocess
 from pathlib import Path
 
 import harness
-import namespace
 from harness import Connection, Node, require, wait_until
+from support import namespace
 
 UNIT = Path(__file__).parents[2] / "cmd/package/mneme.service"
 UNAVAILABLE = 69

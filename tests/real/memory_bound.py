@@ -12,41 +12,15 @@ import socket
 import time
 
 import harness
-from admin_port import metric
-from capped_nodes import MEMORY, CappedNodes, cannot_be_capped
-from harness import require
-from named_cases import TIMEOUT, Client, ErrorReply, concurrently, eventually, passes, require_equal, select
+from harness import ErrorReply, eventually, require
+from support.admin import metric
+from support.capped_nodes import CappedNodes, cannot_be_capped
+from support.peak_memory import CAPPED_BUDGET_MIB, CODE_AND_BUFFERS_MIB, within_bound
+from support.text_clients import concurrently, text_connection
 
-CAPPED_BUDGET_MIB = int(MEMORY.removesuffix("mb"))
 SMALL_BUDGET_MIB = 100
-CODE_AND_BUFFERS_MIB = 32
 CONSUMERS = ["cache", "logs", "requests", "replies", "transactions", "tracking", "scripts"]
 NOISE = random.Random(1).randbytes(60_000)  # cannot be compressed
-
-
-@contextlib.contextmanager
-def within_bound(cluster, budget_mib=CAPPED_BUDGET_MIB):
-    """Starts the cluster and yields a client. Afterwards all nodes must serve, with peaks within the bound."""
-    cluster.start()
-    try:
-        yield Client(cluster.ports[0])
-        for port in cluster.ports:
-            client = Client(port)
-            eventually(lambda: client.attempt("SET", "afterwards", 1), lambda reply: reply == "OK", "SET", TIMEOUT)
-        harness.wait_until(lambda: cluster.require_alive() or harness.replicas_agree(cluster.nodes), TIMEOUT,
-                           "the replicas have applied the same entries", 0.1)
-    except (harness.Closed, OSError):
-        time.sleep(1)  # a process that aborts closes its sockets before it has an exit code
-        raise
-    finally:
-        peaks = [node.resident_kib(peak=True) // 1024 if node.alive() else "ended" for node in cluster.nodes]
-        print(f"  peak resident MiB of each node: {peaks}", flush=True)
-        ended = [f"node {node.id} ended with {node.process.poll()}: {node.output().splitlines()[-3:]}"
-                 for node in cluster.nodes if not node.alive()]
-        require(not ended, "\n".join(ended))
-    if budget_mib:
-        bound = 2 * budget_mib + CODE_AND_BUFFERS_MIB
-        require(max(peaks) <= bound, f"a node took {max(peaks)} MiB instead of at most {bound}")
 
 
 def executed(replies):
@@ -76,7 +50,7 @@ def account_is_reported(binary):
                         and sum(account.values()) <= CAPPED_BUDGET_MIB << 20)
 
             for source, read in (("INFO memory", from_info), ("/metrics", from_metrics)):
-                require_equal(list(read()), CONSUMERS, f"the consumers in {source} of node {node.id}")
+                assert list(read()) == CONSUMERS, f"the consumers in {source} of node {node.id}"
                 eventually(read, is_plausible, f"the account in {source} of node {node.id}")
 
 
@@ -87,10 +61,10 @@ def push_to_lists(binary, clients, nodes):
     keys = [[f"list:{number}:{n}" for n in range(lists)] for number in range(clients)]
     with within_bound(cluster) as reader:
         replies = concurrently(lambda n, client: client.attempt("EVAL", script, lists, *keys[n], NOISE[:50_000]),
-                               [Client(cluster.ports[n % nodes]) for n in range(clients)])
+                               [text_connection(cluster.ports[n % nodes]) for n in range(clients)])
         for own, reply, is_executed in zip(keys, replies, executed(replies)):
             lengths = set(reader.pipeline([["LLEN", key] for key in own]))
-            require_equal(lengths, {int(is_executed)}, f"the lengths of the lists after the reply {reply}")
+            assert lengths == {int(is_executed)}, f"the lengths of the lists after the reply {reply}"
 
 
 def scripts_of_24_clients(binary):
@@ -109,7 +83,7 @@ def rename_of_large_set(binary):
         [is_executed] = executed([client.attempt("RENAME", "a", "b")])  # from slot 15495 to slot 3300
         present, absent = "ba" if is_executed else "ab"
         reads = [["SCARD", present], ["SMISMEMBER", present, 0, members - 1], ["EXISTS", absent]]
-        require_equal(client.pipeline(reads), [members, [1, 1], 0], "the sets")
+        assert client.pipeline(reads) == [members, [1, 1], 0], "the sets"
 
 
 def bcast_clients_that_do_not_read(binary):
@@ -118,12 +92,12 @@ def bcast_clients_that_do_not_read(binary):
     keys = [f"{n:0450}" for n in range(2000)]
     with within_bound(cluster) as client, contextlib.ExitStack() as stack:
         for _ in range(800):
-            idle = stack.enter_context(contextlib.closing(Client(cluster.ports[0])))
+            idle = stack.enter_context(contextlib.closing(text_connection(cluster.ports[0])))
             idle.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
             idle.pipeline([["HELLO", 3], ["CLIENT", "TRACKING", "ON", "BCAST"]])
         [is_executed] = executed([client.attempt("MSET", *(word for key in keys for word in (key, 1)))])
         time.sleep(2)  # invalidations are due within a second
-        require_equal(client.call("DBSIZE"), len(keys) * is_executed, "DBSIZE")
+        assert client.call("DBSIZE") == len(keys) * is_executed, "DBSIZE"
 
 
 def libraries_on_64_shards(binary):
@@ -137,8 +111,8 @@ def libraries_on_64_shards(binary):
         replies = [client.attempt("FUNCTION", "LOAD", library(n)) for n in range(16)]
         for n, is_executed in enumerate(executed(replies)):
             results = {client.attempt("FCALL", f"length{n}", 1, key) for key in key_by_shard.values()}
-            require_equal(results, {500_000 if is_executed else ErrorReply("ERR Function not found")},
-                          f"FCALL in all shards after the reply {replies[n]}")
+            assert results == {500_000 if is_executed else ErrorReply("ERR Function not found")}, (
+                f"FCALL in all shards after the reply {replies[n]}")
 
 
 def many_shards(binary, *flags):
@@ -151,7 +125,7 @@ def fill_logs(client):
         client.send(b"".join(harness.request("SET", key, NOISE) for key in keys[first:first + batch]))
         replies += [client.receive() for _ in range(batch)]
     stored = {key for key, is_executed in zip(keys, executed(replies)) if is_executed}
-    require_equal(set(client.call("KEYS", "*")) ^ stored, set(), "keys that contradict their replies")
+    assert set(client.call("KEYS", "*")) ^ stored == set(), "keys that contradict their replies"
 
 
 def require_shrinks_to(cluster, mib):
@@ -171,7 +145,7 @@ def logs_after_flushall(binary):
     cluster = many_shards(binary)
     with within_bound(cluster, budget_mib=None) as client:
         fill_logs(client)
-        require_equal(client.pipeline([["FLUSHALL"], ["DBSIZE"]]), ["OK", 0], "FLUSHALL and DBSIZE")
+        assert client.pipeline([["FLUSHALL"], ["DBSIZE"]]) == ["OK", 0], "FLUSHALL and DBSIZE"
         require_shrinks_to(cluster, SMALL_BUDGET_MIB + CODE_AND_BUFFERS_MIB)
 
 

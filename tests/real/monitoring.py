@@ -13,9 +13,9 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 import harness
-from admin_port import add_admin_ports, get, wait_for_readiness
-from replica_divergence import make_odd
 from harness import Cluster, Connection, Node, require, wait_until
+from support.admin import add_admin_ports, get, wait_for_readiness
+from support.divergence import make_odd
 
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT / "tests/sim"))

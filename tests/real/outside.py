@@ -30,10 +30,10 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import harness
-from cluster import read_back
 from harness import require
-from history import OPERATIONS, History, is_done, is_open, linearizable, lost_writes, recording, wrong_counters
-from shards import Operator
+from support.cluster_operator import Operator
+from support.history import OPERATIONS, History, is_done, is_open, linearizable, lost_writes, recording, wrong_counters
+from support.writers import read_back
 
 SHARDS = 8
 LIBRARY_CLIENTS = 5  # of RedisCluster

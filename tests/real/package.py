@@ -17,8 +17,8 @@ import subprocess
 from pathlib import Path
 
 import harness
-import namespace
 from harness import Connection, require, wait_until
+from support import namespace
 
 SOURCE = Path(__file__).resolve().parents[2]
 ESSENTIAL = "bash, coreutils, dash, diffutils, dpkg, libc-bin"

@@ -10,8 +10,8 @@ import os
 import time
 
 import harness
-import namespace
 from harness import Closed, Cluster, Connection, Node, require, wait_until
+from support import namespace
 
 KEYS = [word for i in range(64) for word in (f"key{i}", "value")]  # on all shards
 

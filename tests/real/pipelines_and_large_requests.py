@@ -9,9 +9,9 @@ import os
 import threading
 
 import harness
-from harness import request, require
-from named_cases import Client, ErrorReply, concurrently, passes, require_equal, select
-from same_results_as_valkey import KEYS, SHARDS, A, B, Store, key_in, mset
+from harness import ErrorReply, request, require
+from support.layouts import A, B, KEYS, SHARDS, Store, key_in, mset
+from support.text_clients import concurrently, text_connection
 
 RACES = 120
 CASES = []
@@ -48,7 +48,7 @@ def watch_writer(store, write, is_right):
             is_over.set()
         return 0
 
-    require_equal(concurrently(work, store.clients(3)), [0, 0, 0], "wrong observations")
+    assert concurrently(work, store.clients(3)) == [0, 0, 0], "wrong observations"
 
 
 # --- Pipelines
@@ -108,7 +108,7 @@ def a_cache_entry_is_never_without_its_tag(store):
 @case
 def each_command_of_a_pipeline_has_its_own_outcome(store):
     replies = send_at_once([store.client()], [[["SET", A, "text"], ["INCR", A], ["LPUSH", B, 1], ["GET", B]]])[0]
-    require_equal([type(reply) for reply in replies], [str, ErrorReply, int, ErrorReply], "the kinds of replies")
+    assert [type(reply) for reply in replies] == [str, ErrorReply, int, ErrorReply], "the kinds of replies"
 
 
 # --- Commands about all keys
@@ -120,7 +120,7 @@ def only_one_script_finds_no_lock(store):
     for _ in range(RACES):
         clients[0].call("DEL", *locks)
         replies = send_at_once(clients, [[["EVAL", script, 0, lock]] for lock in locks])
-        require_equal(sorted(replies), [[0], [1]], "the winners")
+        assert sorted(replies) == [[0], [1]], "the winners"
 
 
 @case
@@ -141,9 +141,9 @@ def scripts_count_flush_and_swap(store):
         redis.call('SET', ARGV[2], 'new'); seen[4] = redis.call('RANDOMKEY')
         redis.call('SELECT', 3); seen[5] = redis.call('APPEND', ARGV[2], 'er')
         return seen"""
-    require_equal(client.call("EVAL", script, 0, A, B), [SHARDS, SHARDS - 1, 0, B, 5], "what the script has seen")
-    require_equal(client.pipeline([["KEYS", "*"], ["GET", B], ["SELECT", 3], ["DBSIZE"], ["GET", B]]),
-                  [[B], "new", "OK", SHARDS - 1, "older"], "the databases afterwards")
+    assert client.call("EVAL", script, 0, A, B) == [SHARDS, SHARDS - 1, 0, B, 5], "what the script has seen"
+    assert (client.pipeline([["KEYS", "*"], ["GET", B], ["SELECT", 3], ["DBSIZE"], ["GET", B]])
+            == [[B], "new", "OK", SHARDS - 1, "older"]), "the databases afterwards"
 
 
 @case
@@ -151,11 +151,11 @@ def a_transaction_lists_beside_its_keys(store):
     client = store.client()
     client.call("SET", B, 1)
     _, listed, _, counted = client.multi([["SET", A, 1], ["KEYS", "*"], ["DEL", B], ["DBSIZE"]])
-    require_equal((sorted(listed), counted), (sorted([A, B]), 1), "the listings")
+    assert (sorted(listed), counted) == (sorted([A, B]), 1), "the listings"
     client.call("WATCH", A)
     store.client(1).call("SET", A, 2)
-    require_equal(client.multi([["FLUSHALL"]]), None, "a flush after a change of the watched key")
-    require_equal(client.multi([["FLUSHALL"], ["SET", B, 3], ["DBSIZE"]]), ["OK", "OK", 1], "a write after a flush")
+    assert client.multi([["FLUSHALL"]]) is None, "a flush after a change of the watched key"
+    assert client.multi([["FLUSHALL"], ["SET", B, 3], ["DBSIZE"]]) == ["OK", "OK", 1], "a write after a flush"
 
 
 @case
@@ -177,8 +177,8 @@ def long_msets_do_not_mix(store):
     clients = store.clients(2)
     for count in (70_000, 140_000):
         keys = [f"k{n}" for n in range(count)]
-        require_equal(send_at_once(clients, [[mset(keys, "one")], [mset(keys[::-1], "two")]]), [["OK"]] * 2, "replies")
-        require_equal(len(set(clients[0].call("MGET", *keys))), 1, f"different values of {count} keys")
+        assert send_at_once(clients, [[mset(keys, "one")], [mset(keys[::-1], "two")]]) == [["OK"]] * 2, "replies"
+        assert len(set(clients[0].call("MGET", *keys))) == 1, f"different values of {count} keys"
 
 
 @case
@@ -196,7 +196,7 @@ def a_script_deletes_140000_keys(store):
         fill(client, "cache:", 140_000)
         client.call("SADD", "tag", *(f"cache:{n}" for n in range(140_000)))
         client.call("EVAL", script, 1, "tag")
-        require_equal(client.call("DBSIZE"), 0, "the keys that are left")
+        assert client.call("DBSIZE") == 0, "the keys that are left"
 
 
 # --- Limits
@@ -225,10 +225,10 @@ def a_script_lists_often_and_much(store):
     client = store.client()
     fill(client, "worker:", 300)
     often = "local n = 0 for i = 0, 299 do n = n + #redis.call('KEYS', 'worker:' .. i) end return n"
-    require_equal(client.call("EVAL", often, 0), 300, "the sum of 300 listings")
+    assert client.call("EVAL", often, 0) == 300, "the sum of 300 listings"
     fill(client, "more:", 20_000)
     once = "local page = redis.call('SCAN', 0, 'COUNT', 1000000) return {page[1], #page[2]}"
-    require_equal(client.call("EVAL", once, 0), ["0", 20_300], "one SCAN with a large COUNT")
+    assert client.call("EVAL", once, 0) == ["0", 20_300], "one SCAN with a large COUNT"
 
 
 @case
@@ -246,9 +246,9 @@ def scripts_ask_their_node(store):
     subscriber.call("SUBSCRIBE", "news")
     script = ("redis.call('INCR', KEYS[1]) "
               "return {redis.call('PUBSUB', 'NUMSUB', 'news')[2], redis.call('LASTSAVE') > 0}")
-    require_equal([client.call("EVAL", script, 1, A), client.call("GET", A)], [[1, 1], "1"], "the script and its write")
+    assert [client.call("EVAL", script, 1, A), client.call("GET", A)] == [[1, 1], "1"], "the script and its write"
     if store.cluster:
-        require_equal(client.call("EVAL", "return redis.call('CLUSTER', 'KEYSLOT', 'foo')", 0), 12182, "the slot")
+        assert client.call("EVAL", "return redis.call('CLUSTER', 'KEYSLOT', 'foo')", 0) == 12182, "the slot"
 
 
 @case
@@ -260,9 +260,9 @@ def scripts_run_above_max_data(store):
     try:
         harness.wait_until(lambda: isinstance(client.attempt("SET", B, 1), ErrorReply), 30, "writes are refused")
         allowed = "#!lua flags=allow-oom\nreturn redis.call('SET', KEYS[1], 1)"
-        require_equal(client.call("EVAL", allowed, 1, A), "OK", "a script with allow-oom")
+        assert client.call("EVAL", allowed, 1, A) == "OK", "a script with allow-oom"
         if store.cluster:
-            require_equal(client.multi([["EVAL", "return redis.call('DEL', KEYS[1])", 1, A]]), [1], "a script in MULTI")
+            assert client.multi([["EVAL", "return redis.call('DEL', KEYS[1])", 1, A]]) == [1], "a script in MULTI"
     finally:
         client.call("CONFIG", "SET", bound, 0)
 
@@ -278,13 +278,13 @@ def databases_can_be_raised(store):
     store.cluster.terminate()
     store.cluster.start()
     counts = store.client(1).pipeline([word for n in (17, 100, 255) for word in (["SELECT", n], ["DBSIZE"])])[1::2]
-    require_equal(counts, [1, SHARDS - 1, 0], "the keys after a restart")
+    assert counts == [1, SHARDS - 1, 0], "the keys after a restart"
     binary, backup = store.cluster.nodes[0].command[0], os.path.join(harness.temporary_directory(), "backup")
     target = harness.Node(binary, harness.temporary_directory()).started()
     for command, port in ("backup", store.cluster.ports[0]), ("restore", target.port):
         done = harness.run([binary, command, backup, "--node", f"127.0.0.1:{port}"], 60)
         require(done.returncode == 0, f"{command} has failed: {done.stderr}")
-    require_equal(Client(target.port).pipeline([["SELECT", 100], ["DBSIZE"]])[1], SHARDS - 1, "the restored keys")
+    assert text_connection(target.port).pipeline([["SELECT", 100], ["DBSIZE"]])[1] == SHARDS - 1, "the restored keys"
 
 
 def test(binary, names):

@@ -10,9 +10,9 @@ import signal
 import threading
 import time
 
-import generators
 import harness
 from harness import Closed, Connection, require
+from support import generators
 
 PUBLISH_LUA = "redis.call('INCR', KEYS[1]) return redis.call('PUBLISH', 'news', ARGV[1])"
 EVENTS = "__keyevent@0__:set"

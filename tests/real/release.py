@@ -14,9 +14,9 @@ import subprocess
 from pathlib import Path
 
 import harness
-import namespace
-from certificates import Authority
 from harness import require, wait_until
+from support import namespace
+from support.certificates import Authority
 
 SOURCE = Path(__file__).resolve().parents[2]
 # The cluster cannot recover in time, so this seed fails in every build.

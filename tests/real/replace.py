@@ -15,17 +15,13 @@ from pathlib import Path
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import harness
-from cluster import Writer, read_back
-from harness import Node, free_ports, require
-from shards import CONFIGURATION, UNAVAILABLE, Operator
+from harness import free_ports, require
+from support.cluster_operator import Operator, empty_node, serves_with
+from support.exit_codes import CONFIGURATION, UNAVAILABLE
+from support.writers import Writer, read_back
 
 SHARDS = 16
 WITHIN = 20  # seconds; without this command the cluster replaces a lost node after five minutes
-
-
-def serves_with(operator, nodes):
-    """Whether every shard has exactly one replica on each of these nodes."""
-    return all(sorted(r["node"] for r in s["replicas"]) == nodes for s in operator.status()["shards"])
 
 
 def refused(operator, sentence, *words):
@@ -47,12 +43,6 @@ def replace(operator, lost, ids, *words):
     require(serves_with(operator, ids), f"every shard is on {ids}: {operator.status()['shards']}")
     harness.wait_until(lambda: operator.status()["wrong"] == [], 10, "status reports no problem")
     print(f"{done.stdout.strip()}  ({took:.1f} s)", flush=True)
-
-
-def empty_node(binary, directory, number, port, through):
-    node = Node(binary, directory, number, port, join=f"127.0.0.1:{through.port}")
-    node.start()
-    return node
 
 
 def node_that_the_saved_map_lacks(binary):

@@ -15,9 +15,9 @@ import time
 import urllib.request
 
 import harness
-import namespace
-from harness import require
-from named_cases import Client, ErrorReply, eventually, passes, require_equal, select
+from harness import ErrorReply, eventually, require
+from support import namespace
+from support.text_clients import text_connection
 
 MB = 1 << 20
 VALUE_BYTES = 10_000
@@ -63,7 +63,7 @@ def repeatedly(step, pause):
 
 
 def steady_writes(node, megabytes_per_second, keys):
-    client = Client(node.port)
+    client = text_connection(node.port)
 
     def step(_):
         client.pipeline([["SET", f"key:{random.randrange(keys)}", random.randbytes(VALUE_BYTES)] for _ in range(10)])
@@ -100,17 +100,17 @@ def require_same_data(nodes):
 
 def returns_with_one_snapshot(binary, megabytes_per_second):
     cluster, leader, follower = start(binary, SLOW)
-    keys = fill(Client(leader.port), 30)
+    keys = fill(text_connection(leader.port), 30)
     follower.kill()
-    write(Client(leader.port), 70, keys)
-    require_equal(tool(cluster, leader, "status").returncode, 1, "the exit code of status without a node")
+    write(text_connection(leader.port), 70, keys)
+    assert tool(cluster, leader, "status").returncode == 1, "the exit code of status without a node"
     with steady_writes(leader, megabytes_per_second, keys):
         follower.start()
         seen = eventually_shown(cluster, leader, r"is catching up with shard 2: .* sent, .* to go")
-        require_equal(seen.returncode, 1, "the exit code of status during the transfer")
+        assert seen.returncode == 1, "the exit code of status during the transfer"
         require_healthy(cluster, leader)
-    require_equal(metric(follower, "mneme_raft_snapshots_installed_total"), 1, "the snapshots of the follower")
-    require_equal(metric(leader, "mneme_shards_underreplicated"), 0, "underreplicated shards in the end")
+    assert metric(follower, "mneme_raft_snapshots_installed_total") == 1, "the snapshots of the follower"
+    assert metric(leader, "mneme_shards_underreplicated") == 0, "underreplicated shards in the end"
     eventually(lambda: metric(leader, "mneme_retained_log_bytes"), lambda size: size == 0, "the retained log")
     require_same_data(cluster.nodes)
 
@@ -132,18 +132,18 @@ def a_follower_returns_beside_writes_faster_than_snapshots(binary):
 
 def a_restarted_follower_needs_no_snapshot(binary):
     cluster, leader, follower = start(binary, SLOW)
-    keys = fill(Client(leader.port), 30)
+    keys = fill(text_connection(leader.port), 30)
     require_same_data(cluster.nodes)
     follower.kill()
-    write(Client(leader.port), 10, keys)
+    write(text_connection(leader.port), 10, keys)
     follower.started()
     require_same_data(cluster.nodes)
-    require_equal(metric(follower, "mneme_raft_snapshots_installed_total"), 0, "the snapshots of the follower")
+    assert metric(follower, "mneme_raft_snapshots_installed_total") == 0, "the snapshots of the follower"
 
 
 def the_advice_for_a_lost_node_works_beside_writes(binary):
     cluster, leader, lost = start(binary, SLOW)
-    keys = fill(Client(leader.port), 30)
+    keys = fill(text_connection(leader.port), 30)
     lost.kill()
     eventually_shown(cluster, leader, f"start an empty node with `mneme node --join`, .* replace n{lost.id}`")
     with steady_writes(leader, 2, keys):
@@ -157,12 +157,12 @@ def the_advice_for_a_lost_node_works_beside_writes(binary):
 
 def refused_writes_at_max_data_show(binary):
     cluster, leader, _ = start(binary)
-    client = Client(leader.port)
+    client = text_connection(leader.port)
     fill(client, 2)
     client.call("CONFIG", "SET", "max-data", "1mb")
     eventually(lambda: client.attempt("SET", "more", "x"), lambda reply: isinstance(reply, ErrorReply), "a write")
-    require_equal(eventually_shown(cluster, leader, "exceeds max-data").returncode, 1, "the exit code of status")
-    require_equal(metric(leader, "mneme_max_data_refusing"), 1, "the metric")
+    assert eventually_shown(cluster, leader, "exceeds max-data").returncode == 1, "the exit code of status"
+    assert metric(leader, "mneme_max_data_refusing") == 1, "the metric"
     client.call("FLUSHALL")
     require_healthy(cluster, leader)
 
@@ -196,19 +196,20 @@ def a_follower_returns_on_a_disk_without_room_for_two_states(binary):
     """Its vote then elects a leader, although the first one dies during the transfer."""
     with small_disks(binary, 900, ["--snapshot-rate", "50mb"]) as (cluster, leader, follower):
         keys = 440 * MB // VALUE_BYTES
-        overwrite_patiently(Client(leader.port), 440, keys)
+        overwrite_patiently(text_connection(leader.port), 440, keys)
         require_same_data(cluster.nodes)
         follower.terminate()
-        overwrite_patiently(Client(leader.port), 160, keys)
+        overwrite_patiently(text_connection(leader.port), 160, keys)
         follower.start()
         eventually(follower.output, lambda log: "dropping the stale files" in log, "the follower's log")
         eventually_shown(cluster, leader, r"is catching up with shard 2: .* about \d+ s left")
-        require_equal(metric(leader, "mneme_shards_underreplicated"), 1, "underreplicated shards")
+        assert metric(leader, "mneme_shards_underreplicated") == 1, "underreplicated shards"
         leader.kill()
         follower.kill()
         follower.start()
         other = next(node for node in cluster.nodes if node not in (leader, follower))
-        eventually(lambda: Client(other.port).attempt("SET", "after", "x"), lambda reply: reply == "OK", "a write", 120)
+        eventually(lambda: text_connection(other.port).attempt("SET", "after", "x"), lambda reply: reply == "OK",
+                   "a write", 120)
         leader.started(120)
         require_healthy(cluster, other)
         require_same_data(cluster.nodes)
@@ -216,7 +217,7 @@ def a_follower_returns_on_a_disk_without_room_for_two_states(binary):
 
 def briefly_filled_disks_evict_nothing(binary):
     with small_disks(binary, 600) as (cluster, leader, _):
-        client = Client(leader.port)
+        client = text_connection(leader.port)
         client.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
         fill(client, 50)
         keys = client.call("DBSIZE")
@@ -228,7 +229,7 @@ def briefly_filled_disks_evict_nothing(binary):
         for node in cluster.nodes[:2]:
             os.remove(f"{node.data}/ballast")
         eventually(lambda: client.attempt("SET", "key:0", "x"), lambda reply: reply == "OK", "a write")
-        require_equal(client.call("DBSIZE"), keys, "the keys of the cache")
+        assert client.call("DBSIZE") == keys, "the keys of the cache"
 
 
 def reshards_beside(cluster, node, step, pause):
@@ -240,13 +241,13 @@ def reshards_beside(cluster, node, step, pause):
 
 def a_reshard_succeeds_beside_a_million_jobs(binary):
     cluster, leader, _ = start(binary)
-    client = Client(leader.port)
+    client = text_connection(leader.port)
     jobs = [f"{number:0100}" for number in range(1_000_000)]
     for begin in range(0, len(jobs), 10_000):
         client.call("RPUSH", "queue", *jobs[begin:begin + 10_000])
 
     def move(number):
-        require_equal(client.call("LPOP", "queue"), jobs[number], "the next job")
+        assert client.call("LPOP", "queue") == jobs[number], "the next job"
         jobs.append(f"new {number}")
         client.call("RPUSH", "queue", jobs[-1])
 
@@ -258,7 +259,7 @@ def a_reshard_succeeds_beside_a_million_jobs(binary):
 
 def a_reshard_succeeds_beside_busy_values_of_500_mb(binary):
     cluster, leader, _ = start(binary)
-    client = Client(leader.port)
+    client = text_connection(leader.port)
     count, filler = 500_000, "x" * 990
     for begin in range(0, count, 2_000):
         numbers = range(begin, begin + 2_000)
@@ -273,29 +274,29 @@ def a_reshard_succeeds_beside_busy_values_of_500_mb(binary):
             ["HSET", "hash", number, f"{filler}{round}"], ["ZADD", "ranks", round, f"{number}{filler}"])])
 
     reshards_beside(cluster, leader, change, 0.02)
-    require_equal(client.pipeline([["HLEN", "hash"], ["ZCARD", "ranks"]]), [count, count], "the sizes")
+    assert client.pipeline([["HLEN", "hash"], ["ZCARD", "ranks"]]) == [count, count], "the sizes"
     for number, round in changes.items():
-        require_equal(client.pipeline([["HGET", "hash", number], ["ZSCORE", "ranks", f"{number}{filler}"]]),
-                      [f"{filler}{round}", str(round)], f"element {number}")
+        assert (client.pipeline([["HGET", "hash", number], ["ZSCORE", "ranks", f"{number}{filler}"]])
+                == [f"{filler}{round}", str(round)]), f"element {number}"
 
 
 def three_nodes_grow_to_six_under_load(binary):
     """The steps of docs/store/OPERATING.md, with no flags."""
     cluster, leader, _ = start(binary)
-    keys = fill(Client(leader.port), 300)
-    counter, counted = Client(leader.port), []
+    keys = fill(text_connection(leader.port), 300)
+    counter, counted = text_connection(leader.port), []
     with steady_writes(leader, 2, keys), repeatedly(lambda _: counted.append(counter.call("INCR", "count")), 0.01):
         nodes = [harness.Node(binary, cluster.directory, id, join=leader.address).started() for id in (4, 5, 6)]
         for node in nodes:
-            require_equal(tool(cluster, node, "init").returncode, 0, "the exit code of init")
+            assert tool(cluster, node, "init").returncode == 0, "the exit code of init"
         for step in ["reshard", "--shards", "6"], ["rebalance"]:
             done = tool(cluster, leader, *step)
             require(done.returncode == 0, f"the step succeeds: {done}")
         require_healthy(cluster, leader)
     require(counted == list(range(1, len(counted) + 1)), "each write has taken effect once")
-    require_equal(Client(nodes[0].port).call("DBSIZE"), keys + 1, "the keys")
+    assert text_connection(nodes[0].port).call("DBSIZE") == keys + 1, "the keys"
     shards = json.loads(tool(cluster, leader, "status", "--json").stdout)["shards"]
-    require_equal(len({shard["leader"] for shard in shards}), 6, "the nodes that lead a shard")
+    assert len({shard["leader"] for shard in shards}) == 6, "the nodes that lead a shard"
 
 
 QUICK = [a_follower_returns_beside_writes, a_restarted_follower_needs_no_snapshot, refused_writes_at_max_data_show]

@@ -8,8 +8,9 @@ import threading
 import time
 
 import harness
-from harness import require, wait_until
-from migration import Client, collections, contents, fill, require_contents, stream
+from harness import Connection, require, wait_until
+from support.contents import contents, require_contents
+from support.sample_data import collections, fill, stream
 
 LIBRARY = "#!lua name=kept\nredis.register_function('answer', function() return 42 end)"
 
@@ -20,7 +21,7 @@ class Site:
         self.node = self.cluster.nodes[0]
 
     def client(self):
-        return Client(self.node.port, 60)
+        return Connection(self.node.port, 60)
 
     def run(self, *words, code=0, says=""):
         done = harness.run([self.binary, *map(str, words), "--node", self.node.address], 200)
@@ -54,7 +55,7 @@ class Counter(threading.Thread):
 def advice_follows_the_share_of_crossing_transactions(site):
     client = site.client()
     for keys, count, is_advised in (("a", "b"), 1100, True), (("a",), 1200, False):
-        client.call_all([["MULTI"], *(["INCR", key] for key in keys), ["EXEC"]] * count)
+        client.pipeline([["MULTI"], *(["INCR", key] for key in keys), ["EXEC"]] * count)
         advice = site.run("cluster", "status", "--json")["advice"]
         require(("reshard --shards 1`" in advice) == is_advised, f"after transactions of {keys}: '{advice}'")
     client.call("DEL", "a", "b")
@@ -64,7 +65,7 @@ def all_data_and_clients_stay(site):
     client = site.client()
     fill(client)
     words = [os.urandom(150) for _ in range(2000)]
-    client.call_all([*collections("large", words), *stream("stream:large", words), ["SET", "long", os.urandom(2**21)],
+    client.pipeline([*collections("large", words), *stream("stream:large", words), ["SET", "long", os.urandom(2**21)],
                      ["EXPIRE", "set:large", 864_000], ["HEXPIRE", "hash:large", 86_400, "FIELDS", 1, words[0]],
                      ["FUNCTION", "LOAD", LIBRARY], ["SELECT", 5], ["SET", "of five", 5], ["SELECT", 0]])
     sha, expected = client.call("SCRIPT", "LOAD", "return 7"), contents(client)
@@ -82,7 +83,7 @@ def all_data_and_clients_stay(site):
     site.reshard("--shards", 1, says="the cluster has 1 shard without placement rules")
     site.reshard("--shards", 3, "--together", "list:", says="the cluster has 3 shards with --together 'list:'")
     site.reshard("--shards", 3, says="already")
-    client.call_all([["MULTI"], *(["DEL", f"cart:{nth}"] for nth in range(9)), ["EXEC"]] * 3000)
+    client.pipeline([["MULTI"], *(["DEL", f"cart:{nth}"] for nth in range(9)), ["EXEC"]] * 3000)
     site.run("cluster", "status", says="reshard --together 'list:,cart:'")
     for counter in counters:
         counter.goes_on = False
@@ -97,8 +98,8 @@ def all_data_and_clients_stay(site):
     require(set(expected) <= set(scanned), "a SCAN across the reshards skips no key")
     client.call("RPUSH", "awaited", "job")
     require(b"job" in waiter.reply()[0], "the blocked client is served")
-    require(client.call_all([["EVALSHA", sha, 1, "k"], ["FCALL", "answer", 1, "k"]]) == [7, 42], "scripts stay")
-    require(client.call_all([["SELECT", 5], ["GET", "of five"], ["SELECT", 0]])[1] == b"5", "databases stay")
+    require(client.pipeline([["EVALSHA", sha, 1, "k"], ["FCALL", "answer", 1, "k"]]) == [7, 42], "scripts stay")
+    require(client.pipeline([["SELECT", 5], ["GET", "of five"], ["SELECT", 0]])[1] == b"5", "databases stay")
     client.call("DEL", "left", "right", "watched")
     require_contents(client, expected)
     site.require_shards(3)
@@ -120,12 +121,12 @@ def interruptions_leave_one_layout(site, expected):
         client = site.client()
         # A node answers by its own map, which may be older than the attempt. After this write, the leader's is not.
         wait_until(lambda: client.ask("SESSION", "OPEN").startswith(b":"), 60, "the meta group takes writes")
-        for node in [Client(port, 60) for port in site.cluster.ports]:
+        for node in [Connection(port, 60) for port in site.cluster.ports]:
             wait_until(lambda: b'"under_way":false' in node.ask("MNEME.RESHARD", "STATUS"), 60, "the attempt has ended")
         wait_until(lambda: client.ask("DEL", "no", "such", "keys") == b":0\r\n", 60, "the cluster takes writes")
         require_contents(client, expected)
     shards = len(site.run("cluster", "status", "--json")["shards"]) - 1
-    client.call_all([["MNEME.RESHARD", "BEGIN", 8, "", 20_000], ["MNEME.RESHARD", "ABORT"]])
+    client.pipeline([["MNEME.RESHARD", "BEGIN", 8, "", 20_000], ["MNEME.RESHARD", "ABORT"]])
     site.require_shards(shards)
     require_contents(client, expected)
 

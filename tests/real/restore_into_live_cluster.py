@@ -9,8 +9,9 @@ import time
 from pathlib import Path
 
 import harness
-from harness import require, wait_until
-from migration import Client, collections, contents, fill, require_contents, stream
+from harness import Connection, require, wait_until
+from support.contents import contents, require_contents
+from support.sample_data import collections, fill, stream
 
 
 class Site:
@@ -19,7 +20,7 @@ class Site:
     def __init__(self, binary):
         self.binary, self.cluster = binary, harness.Cluster(binary, shards=4, flags=["--together", "list:"]).start()
         self.node = self.cluster.nodes[-1]
-        self.client = Client(self.node.port)
+        self.client = Connection(self.node.port)
         self.place, self.log = harness.temporary_directory(), Path(harness.temporary_directory(), "log")
 
     def run(self, command, *words, code=0, says=""):
@@ -52,7 +53,7 @@ def nights_do_not_become_minutes(site):
 def deletions_are_undone(site):
     client = site.client
     client.call("MSET", *(word for i in range(3000) for word in (f"cart:{i}", i)), "other", "old")
-    client.call_all([["SELECT", 3], ["SET", "cart:1", "of 3"], ["SELECT", 0]])
+    client.pipeline([["SELECT", 3], ["SET", "cart:1", "of 3"], ["SELECT", 0]])
     before = site.wait_for_backup()
     client.call("DEL", *(f"cart:{i}" for i in range(3000)), "other")
     client.call("SET", "cart:7", "newer")
@@ -80,17 +81,17 @@ def a_busy_queue_gets_its_jobs_back(site):
     client.call("DEL", "jobs")
     client.call("LPUSH", "jobs", *jobs[4000:])
     site.run("restore", "--at", before, "--match", "jobs", "--prefix", "old:", "--missing", says="'old:jobs'")
-    client.call_all([["LMOVE", "old:jobs", "jobs", "LEFT", "RIGHT"]] * 4000)
+    client.pipeline([["LMOVE", "old:jobs", "jobs", "LEFT", "RIGHT"]] * 4000)
     require(client.call("LRANGE", "jobs", 0, -1) == jobs[::-1], "the queue has the old and the new jobs, in order")
     client.call("DEL", "jobs")
 
 
 def a_flush_is_undone(site):
     client = site.client
-    client.call_all([["SWAPDB", 0, 3], ["MULTI"], ["FLUSHDB"], ["EXEC"]])
+    client.pipeline([["SWAPDB", 0, 3], ["MULTI"], ["FLUSHDB"], ["EXEC"]])
     fill(client)
     words = [os.urandom(150) for _ in range(2000)]
-    client.call_all([*collections("large", words), *stream("stream:large", words), ["SET", "long", os.urandom(2**21)],
+    client.pipeline([*collections("large", words), *stream("stream:large", words), ["SET", "long", os.urandom(2**21)],
                      ["EXPIRE", "set:large", 864_000], ["HEXPIRE", "hash:large", 86_400, "FIELDS", 1, words[0]]])
     expected = contents(client)
     site.wait_for_backup()
@@ -99,7 +100,7 @@ def a_flush_is_undone(site):
     lines = re.findall(r"^(\S+) .* (SWAPDB 0 3|FLUSHDB of database 0|FLUSHALL) by user 'default' at 127.0.0.1:\d+$",
                        site.node.whole_output(), re.MULTILINE)
     require(len(lines) == 3, site.node.output())
-    waiter = Client(site.node.port)
+    waiter = Connection(site.node.port)
     waiter.send(harness.request("BLMOVE", "list:short", "list:short", "LEFT", "LEFT", 0))
     site.run("restore", "--at", lines[-1][0], "--missing")
     waiter.reply()

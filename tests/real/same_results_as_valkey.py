@@ -4,7 +4,6 @@ usage: same_results_as_valkey.py MNEME [CASE...]
 
 With the path of valkey-server (9.1 or later) in place of MNEME, the cases check their own expectations.
 """
-import binascii
 import contextlib
 import hashlib
 import itertools
@@ -13,12 +12,10 @@ import threading
 import time
 
 import harness
-from harness import request, require
-from named_cases import Client, ErrorReply, concurrently, eventually, passes, require_equal, select
+from harness import ErrorReply, eventually, request, require
+from support.layouts import A, B, KEYS, SHARDS, Store, key_in, key_per_shard, mset
+from support.text_clients import concurrently
 
-SHARDS = 16
-# A busy machine causes neither UNCERTAIN nor an election, which may lose events. The budget allows long commands.
-FLAGS = ["--request-timeout", "30000", "--election-timeout", "3000", "--max-memory", "2gb"]
 TRIES = 20  # of a race
 SLOW_LOOP = "for i = 1, 1.5e7 do end "
 CLOCK_ROUNDING_MS = 2  # an expiry is converted to the shard's log time and back
@@ -28,54 +25,6 @@ CASES = []
 def case(function):
     CASES.append(function)
     return function
-
-
-def key_in(shard, prefix):
-    names = (f"{prefix}:{n}" for n in itertools.count())
-    return next(name for name in names if binascii.crc_hqx(name.encode(), 0) % 16384 * SHARDS // 16384 == shard)
-
-
-def key_per_shard(prefix):
-    return [key_in(shard, prefix) for shard in range(SHARDS)]
-
-
-KEYS = key_per_shard("key")
-A, B = KEYS[:2]
-
-
-def mset(keys, value):
-    return ["MSET", *(word for key in keys for word in (key, value))]
-
-
-class Store:
-    """Three nodes with `shards` shards, or with None one Valkey, for which `cluster` is None."""
-
-    def __init__(self, binary, shards):
-        self.cluster = shards and harness.Cluster(binary, shards=shards, flags=FLAGS).start()
-        self.ports = self.cluster.ports if shards else [harness.start_redis(harness.temporary_directory(), binary)[1]]
-        self.open_clients = []
-
-    def client(self, node=0):
-        self.open_clients.append(Client(self.ports[node % len(self.ports)]))
-        return self.open_clients[-1]
-
-    def clients(self, count):
-        return [self.client(node) for node in range(count)]
-
-    def run(self, function):
-        """Runs a case on an empty store. First restarts the nodes that an earlier case has ended."""
-        nodes = self.cluster.nodes if self.cluster else []
-        ended = [node.listening() for node in nodes if not node.alive()]
-        for node in ended:
-            node.wait_ready(60)
-        try:
-            self.client().pipeline([["CONFIG", "SET", "notify-keyspace-events", ""], ["FLUSHALL"]])
-            function(self)
-        finally:
-            while self.open_clients:
-                self.open_clients.pop().close()
-            for node in nodes:
-                node.require_alive()
 
 
 # --- Races: the result must be that of one of the two serial orders
@@ -246,7 +195,7 @@ def event_order(store):
         writer, deleter = clients[number % 3], clients[(number + 1) % 3]
         writer.send(request("MULTI") + request("SET", key, 1) + request("SET", A, 1) + request("EXEC"))
         harness.wait_until(lambda: deleter.call("DEL", key), 60, "DEL finds the key", interval=0)
-        require_equal([writer.receive() for _ in range(4)][-1], ["OK", "OK"], "EXEC")
+        assert [writer.receive() for _ in range(4)][-1] == ["OK", "OK"], "EXEC"
     eventually(subscriber.events, lambda events: all(len(events.get(key, [])) >= 2 for key in keys), "the events")
     events = subscriber.events()
     wrong = [events[key] for key in keys if events[key] != ["set", "del"]]
@@ -277,7 +226,7 @@ def hexpired_arrives(store):
     eventually(wrong, lambda hashes: not hashes, "hashes without exactly one hexpired", 15)
 
 
-# --- Client-side caching
+# --- text_connection-side caching
 
 def tracking_client(store, *options, node=0, login=()):
     client = store.client(node)
@@ -315,8 +264,8 @@ def reading_multi_invalidates_nothing(store):
         client = tracking_client(store, *mode)
         take_invalidations(store, client)
         client.call("MGET", *KEYS)
-        require_equal(other.multi([["GET", key] for key in KEYS]), ["1"] * SHARDS, "EXEC")
-        require_equal(take_invalidations(store, client), [], f"invalidated with the options {mode}")
+        assert other.multi([["GET", key] for key in KEYS]) == ["1"] * SHARDS, "EXEC"
+        assert take_invalidations(store, client) == [], f"invalidated with the options {mode}"
 
 
 @case
@@ -328,13 +277,13 @@ def computed_keys_of_scripts_are_tracked(store):
         for name, is_queued in ("EVAL_RO", False), ("EVAL", False), ("EVAL", True):
             take_invalidations(store, client)
             command = [name, script, 0, A, B]
-            require_equal(client.multi([command])[0] if is_queued else client.call(*command), ["7", 1], name)
+            assert (client.multi([command])[0] if is_queued else client.call(*command)) == ["7", 1], name
             other.call(*mset([A, B], 7))
             wait_for_invalidation(client, [A, B])
     many = [f"{{many}}{number}" for number in range(3000)]  # more than a reply lists
     take_invalidations(store, client)
-    require_equal(client.call("EVAL", "for _, key in ipairs(ARGV) do redis.call('GET', key) end return 1", 0, *many), 1,
-                  "EVAL")
+    assert client.call("EVAL", "for _, key in ipairs(ARGV) do redis.call('GET', key) end return 1", 0, *many) == 1, (
+        "EVAL")
     other.call("SET", many[-1], 1)
     wait_for_invalidation(client, many[-1:])
 
@@ -350,7 +299,7 @@ def noloop(store):
                 continue  # with BCAST, Valkey 9.1 reports the writes of a client's own script
             client.call("MGET", A, B)
             client.pipeline(commands)
-            require_equal(take_invalidations(store, client), [], f"invalidated by the own {commands[0][0]} {mode}")
+            assert take_invalidations(store, client) == [], f"invalidated by the own {commands[0][0]} {mode}"
 
 
 @case
@@ -366,7 +315,7 @@ def xread_block_is_tracked(store):
     client.send(request("XREAD", "BLOCK", 0, "STREAMS", B, 0))
     time.sleep(0.1)  # so XREAD usually has to wait
     writer.call("XADD", B, "1-1", "field", 1)
-    require_equal(client.receive(), [B, [["1-1", ["field", "1"]]]], "XREAD")
+    assert client.receive() == [B, [["1-1", ["field", "1"]]]], "XREAD"
     client.pushes.clear()
     writer.call("XADD", B, "2-1", "field", 1)
     wait_for_invalidation(client, [B])
@@ -382,7 +331,7 @@ def bcast_hides_forbidden_databases(store):
     take_invalidations(store, client)
     writer.pipeline([["SELECT", 1], ["SET", "secret", 1]])
     writer.multi([["SET", A, 1], ["SET", B, 1]])
-    require_equal(take_invalidations(store, client), [], "names from database 1")
+    assert take_invalidations(store, client) == [], "names from database 1"
 
 
 @case
@@ -409,21 +358,21 @@ def bcast_reports_own_write_with_reply(store):
 def multi_with_one_global_command(store):
     client = store.client()
     client.call(*mset(KEYS, 1))
-    require_equal(client.multi([["DBSIZE"]]), [SHARDS], "DBSIZE")
-    require_equal(sorted(client.multi([["KEYS", "*"]])[0]), sorted(KEYS), "KEYS")
+    assert client.multi([["DBSIZE"]]) == [SHARDS], "DBSIZE"
+    assert sorted(client.multi([["KEYS", "*"]])[0]) == sorted(KEYS), "KEYS"
     for flush in ("FLUSHALL", "FLUSHDB"):
         client.call(*mset(KEYS, 1))
-        require_equal(client.multi([[flush]]), ["OK"], flush)
-        require_equal(client.call("EXISTS", *KEYS), 0, f"keys after {flush}")
+        assert client.multi([[flush]]) == ["OK"], flush
+        assert client.call("EXISTS", *KEYS) == 0, f"keys after {flush}"
 
 
 @case
 def multi_with_several_global_commands(store):
     client = store.client()
     client.call(*mset(KEYS, 1))
-    require_equal(client.multi([["FLUSHALL"], ["DBSIZE"], ["KEYS", "*"]]), ["OK", 0, []], "EXEC")
+    assert client.multi([["FLUSHALL"], ["DBSIZE"], ["KEYS", "*"]]) == ["OK", 0, []], "EXEC"
     client.call(*mset(KEYS, 1))
-    require_equal(client.multi([["DBSIZE"], ["KEYS", B], ["FLUSHALL"], ["DBSIZE"]]), [SHARDS, [B], "OK", 0], "EXEC")
+    assert client.multi([["DBSIZE"], ["KEYS", B], ["FLUSHALL"], ["DBSIZE"]]) == [SHARDS, [B], "OK", 0], "EXEC"
 
 
 @case
@@ -438,8 +387,8 @@ def info_in_script(store):
         text = client.call("EVAL", script, len(keys), *keys, *sections)
         require(text.startswith("# Server\r\n") and version in text.split(), f"INFO {sections} -> {text!r:.300}")
         for node, key in itertools.product(range(3), keys):
-            require_equal(store.client(node).call("GET", key), text, "the stored text")
-    require_equal(client.call("EVAL_RO", script, 0, "unknown"), "", "an unknown section")
+            assert store.client(node).call("GET", key) == text, "the stored text"
+    assert client.call("EVAL_RO", script, 0, "unknown") == "", "an unknown section"
     if store.cluster:
         harness.wait_until(lambda: harness.replicas_agree(store.cluster.nodes), 60, "the replicas agree")
 
@@ -451,7 +400,7 @@ def module_list(store):
     built_in = [["name", name, "ver", 80000, "path", "", "args", []] for name in ("ReJSON", "search")]
     require(modules in ([], [["name", "lua", "ver", 1, "path", "lua", "args", []]], built_in),
             f"MODULE LIST -> {modules}")
-    require_equal(client.multi([["MODULE", "LIST"]]), [modules], "EXEC")
+    assert client.multi([["MODULE", "LIST"]]) == [modules], "EXEC"
     reply = client.attempt("EVAL", "return redis.call('MODULE', 'LIST')", 0)
     require(isinstance(reply, ErrorReply) and "not allowed from script" in reply.text, f"in a script: {reply}")
 
@@ -465,17 +414,17 @@ def hot_keys(store):
         results = []
         for name in (f"object:{number}:{n}" for n in range(rounds)):
             *added, size = client.multi([["HSET", name, "field", 1], ["ZADD", A, 0, name], ["ZCARD", A]])
-            require_equal(added, [1, 1], "HSET and ZADD")
+            assert added == [1, 1], "HSET and ZADD"
             results.append((name, size, client.call("EVAL", script, 1, B, name)))
         return results
 
     names, sizes, jobs = zip(*itertools.chain(*concurrently(work, store.clients(connections))))
     client, total = store.client(), connections * rounds
-    require_equal(sorted(sizes), list(range(1, total + 1)), "the sizes of the index")
-    require_equal(sorted(jobs), list(range(1, total + 1)), "the numbers of the jobs")
-    require_equal(client.call("MGET", *(f"job:{n}" for n in jobs)), list(names), "the jobs")
-    require_equal(client.pipeline([["ZCARD", A], ["GET", B], ["EXISTS", *names], ["DBSIZE"]]),
-                  [total, str(total), total, 2 * total + 2], "the totals")
+    assert sorted(sizes) == list(range(1, total + 1)), "the sizes of the index"
+    assert sorted(jobs) == list(range(1, total + 1)), "the numbers of the jobs"
+    assert client.call("MGET", *(f"job:{n}" for n in jobs)) == list(names), "the jobs"
+    assert (client.pipeline([["ZCARD", A], ["GET", B], ["EXISTS", *names], ["DBSIZE"]])
+            == [total, str(total), total, 2 * total + 2]), "the totals"
 
 
 @case
@@ -484,10 +433,10 @@ def oversized_mset_and_del(store):
     client = store.client()
     for count, value in ((66_000, "1"), (36, "x" * 1_000_000)):
         keys = [f"{n:070}" for n in range(count)]
-        require_equal(client.call(*mset(keys, value)), "OK", "MSET")
-        require_equal(client.pipeline([["DBSIZE"], ["GET", keys[-1]]]), [count, value], "after MSET")
-        require_equal(client.call("DEL", *keys), count, "DEL")
-        require_equal(client.call("DBSIZE"), 0, "keys after DEL")
+        assert client.call(*mset(keys, value)) == "OK", "MSET"
+        assert client.pipeline([["DBSIZE"], ["GET", keys[-1]]]) == [count, value], "after MSET"
+        assert client.call("DEL", *keys) == count, "DEL"
+        assert client.call("DBSIZE") == 0, "keys after DEL"
 
 
 @case
@@ -501,7 +450,7 @@ def small_fields_of_large_hashes(store):
           sum = sum + redis.call('HGET', 'job:' .. n, 'delay') + redis.call('HMGET', 'job:' .. n, 'attempts', 'no')[1]
         end
         return redis.call('INCRBY', KEYS[1], sum)"""
-    require_equal(client.call("EVAL", script, 1, A, count), sum(range(count)) + count, "the sum")
+    assert client.call("EVAL", script, 1, A, count) == sum(range(count)) + count, "the sum"
 
 
 # --- The cluster completes a command for all shards whose node has died

@@ -11,8 +11,8 @@ import random
 import struct
 
 import harness
-from costly_commands import NAMES_A_LIMIT
 from harness import Cluster, Node, bulk, require, wait_until
+from support.costly_commands import NAMES_A_LIMIT
 
 PATIENCE = 120
 DIMENSIONS = 16

@@ -9,8 +9,8 @@ import random
 import struct
 
 import harness
-from costly_commands import NAMES_A_LIMIT
 from harness import Cluster, bulk, require, wait_until
+from support.costly_commands import NAMES_A_LIMIT
 
 PATIENCE = 120
 WORDS = "organ organic donors green tea teas red hat shoes running runner".split()

@@ -11,10 +11,9 @@ import json
 import os
 
 import harness
-import namespace
-import sickness
 from harness import require, wait_until
-from sickness import OK, PATIENCE, Ward
+from support import namespace, sickness
+from support.sickness import OK, PATIENCE, Ward
 
 SMALL = ["--segment", "2", "--checkpoint", "4", "--max-memory", "200mb"]
 

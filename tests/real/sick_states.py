@@ -10,11 +10,10 @@ import sys
 from pathlib import Path
 
 import harness
-import namespace
-import sickness
-from admin_port import get
 from harness import require, wait_until
-from sickness import ADMIN_PORT, PATIENCE, Ward
+from support import namespace, sickness
+from support.admin import get
+from support.sickness import ADMIN_PORT, PATIENCE, Ward
 
 
 @contextlib.contextmanager

@@ -18,8 +18,8 @@ from pathlib import Path
 import yaml
 
 import harness
-import namespace
 from harness import Connection, require, wait_until
+from support import namespace
 
 MANIFEST = list(yaml.safe_load_all((Path(__file__).parents[2] / "docs/deploy/kubernetes.yaml").read_text()))
 SET = next(one for one in MANIFEST if one["kind"] == "StatefulSet")

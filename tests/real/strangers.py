@@ -20,8 +20,8 @@ import time
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import harness
 from harness import Cluster, Connection, Node, require
-from shards import Operator
-from starting import USAGE, refused
+from support.cluster_operator import Operator
+from support.exit_codes import USAGE, refused
 
 GREETING, HELLO = 64, 104
 MAGIC = b"\xd7mneme"

@@ -11,10 +11,10 @@ import time
 from pathlib import Path
 
 import harness
-import redis.sentinel
-from admin_port import metric
-from certificates import Authority, openssl
 from harness import Cluster, Connection, Node, bulk, request, require, run, wait_until
+from support.admin import metric
+from support.certificates import Authority, openssl
+import redis.sentinel
 
 EXPIRED = ("-startdate", "20200101000000Z", "-enddate", "20200201000000Z")
 

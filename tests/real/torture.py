@@ -11,9 +11,9 @@ import sys
 from pathlib import Path
 
 import harness
-import namespace
 from harness import require
-from workloads import program_beside
+from support import namespace
+from support.workloads import program_beside
 
 HERE = Path(__file__).resolve().parent
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import harness
 from harness import CLUSTER_VERSION, Cluster, Connection, require, wait_until
-from workloads import PATIENCE, Clients, program_beside
+from support.workloads import PATIENCE, Clients, program_beside
 
 CONFIGURATION = 78
 SECONDS = 230

@@ -16,7 +16,8 @@ import tarfile
 import time
 
 from nodes import FLAGS, PORT, Connection, Nodes, harness, host_of, reserve_addresses
-from cluster_password import PATIENCE, logged_in, require_only, restart, status  # nodes.py has added its folder
+from support import standalone  # nodes.py has added its folder
+from support.logins import PATIENCE, logged_in, require_only, restart, status
 
 GOLDEN = pathlib.Path(__file__).resolve().parents[1] / "golden/released"
 MINUTE, YEAR = 60, 365 * 86400
@@ -151,4 +152,4 @@ def test(binary, arguments):
     different_passwords_stay_with_their_nodes(binary)
 
 
-harness.main(test, 260)
+standalone.main(test, 260)

@@ -24,6 +24,7 @@ import time
 from typing import Any, Optional
 
 from nodes import Connection, Nodes, harness, reserve_addresses
+from support import standalone  # nodes.py has added its folder
 
 YEAR = 365 * 86400
 # Its result depends on the release that runs it, so a later release must replay it as this one has run it.
@@ -260,4 +261,4 @@ def write(binary: str, arguments: list[str]) -> None:
             tar.add(f"{folder}/{name}", name, filter=anonymous)
 
 
-harness.main(write, 200)
+standalone.main(write, 200)

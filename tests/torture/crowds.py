@@ -11,7 +11,7 @@ import threading
 import time
 
 from harness import Closed, Failed
-from sickness import PATIENCE
+from support.sickness import PATIENCE
 
 NOISE = random.Random(1).randbytes(100_000)  # cannot be compressed
 PUSH = "for _, key in ipairs(KEYS) do redis.call('DEL', key) redis.call('RPUSH', key, ARGV[1]) end"

@@ -9,7 +9,7 @@ import threading
 import time
 
 from harness import Closed, bulk, require
-from sickness import PATIENCE
+from support.sickness import PATIENCE
 
 QUEUES = ["{mail}", "{images}", "{invoices}", "{costly}"]  # the last one shares its shard with costly_commands.py
 PAUSE = 0.05  # seconds between two jobs of a producer, and after a failure

@@ -16,7 +16,7 @@ from faults import FAULTS, lose_writes
 from harness import Failed, require
 from ledger import Ledger
 from operations import OPERATIONS, backup
-from workloads import PATIENCE, Clients
+from support.workloads import PATIENCE, Clients
 
 FAULT_SECONDS = (0.2, 4)  # from less than an election timeout to more than the clients' timeout
 LONGEST_DELAY = 0.3  # seconds from the beginning of an operation or fault to the next fault

@@ -9,11 +9,11 @@ import tempfile
 import threading
 import time
 
-import costly_commands
 from crowds import Crowds
 from harness import Closed, Failed
 from jobs import Jobs
-from sickness import PATIENCE, SICKNESSES, Ward
+from support import costly_commands
+from support.sickness import PATIENCE, SICKNESSES, Ward
 
 LONGEST_GAP = 5  # seconds
 SICK_SECONDS = (8, 15)

@@ -12,10 +12,10 @@ import subprocess
 import time
 
 import harness
-import namespace
-from certificates import Authority
 from harness import Closed, Node, require
-from workloads import PATIENCE
+from support import namespace
+from support.certificates import Authority
+from support.workloads import PATIENCE
 
 MACHINES = 4  # one more than the replicas of a shard, so replicas can move and any node can leave
 COPIES = 3

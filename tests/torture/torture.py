@@ -14,13 +14,12 @@ import textwrap
 from pathlib import Path
 
 import harness
-import namespace
 import sick
-import sickness
 from faults import FAULTS
 from operations import OPERATIONS
 from run import Run, name_of
 from testbed import MACHINES, Testbed
+from support import namespace, sickness
 
 BUILD = Path(__file__).resolve().parents[2] / "build" / "release"
 LONGEST_RUN = 600  # seconds of one cluster, which bounds the history and the data; then the next seed gets a new one

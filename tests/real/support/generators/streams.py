@@ -2,7 +2,7 @@
 
 import re
 
-from generators import COUNTS, draw
+from support.generators import COUNTS, draw
 
 WEIGHT = 100
 NEEDS_VALKEY = True  # Redis 7.0 creates consumers later, and counts read entries differently

@@ -1,6 +1,6 @@
 """Commands on lists."""
 
-from generators import COUNTS, TIMEOUTS, counted, draw, index, key_of, keys_of, many, maybe
+from support.generators import COUNTS, TIMEOUTS, counted, draw, index, key_of, keys_of, many, maybe
 
 WEIGHT = 60
 KEYS = [b"{t}l%d" % i for i in range(4)]

@@ -1,7 +1,7 @@
 """Commands on HyperLogLogs for differential.py. Estimates and registers must be exactly those of Redis."""
 
-from generators import draw
 from harness import bulk
+from support.generators import draw
 
 WEIGHT = 10
 KEYS = []  # other commands would see the header, in which only Redis stores its last estimate

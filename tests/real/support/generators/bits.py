@@ -1,6 +1,6 @@
 """The bit commands and LCS for differential.py. They share their keys with the other commands on strings."""
 
-from generators import draw
+from support.generators import draw
 
 WEIGHT = 30
 KEYS = [b"{t}b%d" % i for i in range(3)]

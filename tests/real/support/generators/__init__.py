@@ -7,7 +7,7 @@
     ALLOWED_IF_EITHER_IS_NEWER  optional; further ones, because Mneme answers as a newer server does
     NEEDS_REDIS_7_0             optional; true if the commands leave a newer Redis in another state
     NEEDS_VALKEY                optional; true if they leave Redis 7.0 in another state
-    command(g)                  draws the words of a command; g is the Generator of differential.py
+    command(g)                  draws the words of a command; g is the Generator of random_commands.py
     compare_contents(pair, g)   optional; called now and then, and at the end of each connection
     compare_fixed(pair)         optional; called once in RESP2 and once in RESP3
     is_comparable(words)        optional; false for a command that must not be sent, such as one that would wait

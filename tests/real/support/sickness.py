@@ -1,4 +1,4 @@
-"""Three real nodes, and the means to make one of them sick. Call namespace.enter() first.
+"""Three real nodes, and the means to make one of them sick. The caller must be in its own namespaces.
 
     with Ward(binary, directory) as ward:
         sick = ward.busiest_leader()
@@ -25,8 +25,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import harness
-import namespace
 from harness import Closed, Cluster, Node, require, wait_until
+from support import namespace
 
 PORT, ADMIN_PORT = 6399, 6398
 BRIDGE = "10.77.0.254"  # the address of the test itself; see namespace.Host
@@ -39,7 +39,7 @@ _host_numbers = itertools.count(101)
 def build_forbid():
     """Returns a program that takes the name of a system call, and then a command that must do without it."""
     forbid = f"{harness.temporary_directory()}/forbid"
-    subprocess.run(["gcc", Path(__file__).parents[1] / "guest/tools/forbid.c", "-lseccomp", "-o", forbid], check=True)
+    subprocess.run(["gcc", Path(__file__).parents[2] / "guest/tools/forbid.c", "-lseccomp", "-o", forbid], check=True)
     return forbid
 
 

@@ -14,8 +14,8 @@ import random
 import re
 import threading
 
-from costly_recipes import RECIPES
 from harness import Closed, as_bytes, bulk, request, require
+from support.costly_recipes import RECIPES
 
 KIB, MIB = 1 << 10, 1 << 20
 # From core/store/limits.h.

@@ -1,6 +1,6 @@
 """Commands on hashes for differential.py, and the differences that their replies may have."""
 
-from generators import COUNTS, compare_scans, draw, pairs_of, same_shape, strings_of
+from support.generators import COUNTS, compare_scans, draw, pairs_of, same_shape, strings_of
 
 WEIGHT = 40
 KEYS = [b"{t}h%d" % i for i in range(4)]

@@ -1,9 +1,8 @@
 """Runs a test in network and mount namespaces of its own, where it may drop packets, define host names and
 mount small disks.
 
-    def test(binary, arguments):
-        if why := namespace.enter():
-            return why  # skipped
+    @pytest.mark.namespace                      # a script calls enter() instead
+    def test_lost_packets(binary):
         namespace.drop("tcp dport 7001")
 
 The namespace has only a loopback interface, and a bridge to its own Hosts, so no packet can leave it.
@@ -18,28 +17,50 @@ import sys
 import harness
 
 INSIDE = "MNEME_TEST_IN_NAMESPACE"
+SYSTEM_PATH = ":/usr/sbin:/sbin"
+
+
+def is_inside():
+    return bool(os.environ.get(INSIDE))
+
+
+def unshare_command(all_users=False):
+    """Returns the beginning of a command that runs a program in new namespaces. The program must call enter().
+    With `all_users`, which only root can have, processes and files can belong to other users."""
+    return ["unshare", "--net", "--mount", *([] if all_users else ["--user", "--map-root-user"]), "env", f"{INSIDE}=1"]
+
+
+def why_forbidden(all_users=False):
+    """Returns why unshare_command() does not work on this machine, or None."""
+    path = os.environ["PATH"] + SYSTEM_PATH
+    for tool in "unshare", "ip", "nft":
+        if not shutil.which(tool, path=path):
+            return f"{tool} is not installed"
+    trial = harness.run([*unshare_command(all_users), "nft", "add", "table", "inet", "trial"],
+                        env=harness.surroundings({"PATH": path}))
+    if trial.returncode != 0:
+        return f"no network namespace with nftables here: {trial.stderr.strip()}"
+    return None
 
 
 def enter(all_users=False):
-    """Executes this script again inside the namespaces. Returns None there, or why this machine forbids them.
-    With `all_users`, which only root can have, processes and files can belong to other users."""
-    os.environ["PATH"] += ":/usr/sbin:/sbin"
-    if os.environ.get(INSIDE):
+    """Executes this script again inside the namespaces. Returns None there, or why this machine forbids them."""
+    os.environ["PATH"] += SYSTEM_PATH
+    if is_inside():
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
         return None
-    for tool in "unshare", "ip", "nft":
-        if not shutil.which(tool):
-            return f"{tool} is not installed"
-    unshare = ["unshare", "--net", "--mount", *([] if all_users else ["--user", "--map-root-user"])]
-    trial = harness.run([*unshare, "nft", "add", "table", "inet", "trial"])
-    if trial.returncode != 0:
-        return f"no network namespace with nftables here: {trial.stderr.strip()}"
-    os.environ[INSIDE] = "1"
-    os.execvp(unshare[0], [*unshare, sys.executable, *sys.argv])
+    if why := why_forbidden(all_users):
+        return why
+    os.execvp("unshare", [*unshare_command(all_users), sys.executable, *sys.argv])
+
+
+def _require_inside():
+    harness.require(is_inside(), "this would change the host: use the marker `namespace`, or call enter()")
 
 
 def drop(*matches, wrapper=()):
     """Drops the arriving packets that one of these nftables expressions matches, and no others."""
+    _require_inside()
     rules = "".join(f"{match} drop\n" for match in matches)
     script = f"flush ruleset\ntable inet loss {{\nchain in {{\ntype filter hook input priority 0\n{rules}}}\n}}\n"
     subprocess.run([*wrapper, "nft", "-f", "-"], input=script, text=True, check=True)
@@ -47,10 +68,10 @@ def drop(*matches, wrapper=()):
 
 class Host:
     """A network namespace with the address 10.77.0.NUMBER, which reaches the other hosts and the test, and lasts as
-    long as the test. A command runs there if it begins with `wrapper`. Call enter() first."""
+    long as the test. A command runs there if it begins with `wrapper`."""
 
     def __init__(self, number):
-        harness.require(os.environ.get(INSIDE), "a Host needs enter()")
+        _require_inside()
         self.address = f"10.77.0.{number}"
         if "hosts" not in dict(socket.if_nameindex()).values():
             _ip("link add hosts address 02:00:00:00:00:01 up type bridge", "address add 10.77.0.254/24 dev hosts")
@@ -73,6 +94,7 @@ def _ip(*commands, wrapper=()):
 
 def own_file(path, directory, text):
     """Hides the file `path` behind one with this text. Returns the path under which the test can change it."""
+    _require_inside()
     own = os.path.join(directory, os.path.basename(path))
     with open(own, "w") as f:
         f.write(text)
@@ -82,6 +104,7 @@ def own_file(path, directory, text):
 
 def small_disk(directory, size):
     """Mounts a tmpfs of `size` bytes on the directory. The caller unmounts it."""
+    _require_inside()
     subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", directory], check=True)
 
 

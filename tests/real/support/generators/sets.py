@@ -1,7 +1,7 @@
 """Commands on sets."""
 
-from generators import (COUNTS, compare_scans, counted, draw, key_of, keys_of, many, maybe, same_shape, same_strings,
-                        strings_of)
+from support.generators import (COUNTS, compare_scans, counted, draw, key_of, keys_of, many, maybe, same_shape,
+                                same_strings, strings_of)
 
 WEIGHT = 40
 KEYS = [b"{t}set%d" % i for i in range(4)]

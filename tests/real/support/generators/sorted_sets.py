@@ -2,9 +2,9 @@
 
 import re
 
-from generators import COUNTS, TIMEOUTS, compare_scans, counted, draw, index, key_of, keys_of, many, maybe, same_shape
-from generators import sets
-from generators.sets import member, members
+from support.generators import (COUNTS, TIMEOUTS, compare_scans, counted, draw, index, key_of, keys_of, many, maybe,
+                                same_shape, sets)
+from support.generators.sets import member, members
 
 WEIGHT = 90
 KEYS = [b"{t}z%d" % i for i in range(4)]

@@ -1,6 +1,6 @@
 """SORT and OBJECT for differential.py. Weights that are compared as text all differ, because ties have no order."""
 
-from generators import draw
+from support.generators import draw
 
 WEIGHT = 5
 NEEDS_REDIS_7_0 = True  # later versions have other encodings, and accept fewer numbers

@@ -17,10 +17,10 @@ import socket
 import threading
 import time
 
-import costly_commands
 import harness
-from admin_port import add_admin_ports
 from harness import CLUSTER_VERSION, FIRST_SHARD, Cluster, require, wait_until
+from support import costly_commands
+from support.admin import add_admin_ports
 
 MEMORY = "230mb"
 CAP_KIB = 512 * 1024

@@ -1,10 +1,31 @@
-"""Sources of an import that have several servers: a master with replicas, and a Redis Cluster."""
+"""Redis or Valkey servers: a single one, a master with replicas, and a Redis Cluster."""
+from pathlib import Path
+
 import harness
-from harness import wait_until
-from migration import Redis
+from harness import Connection, wait_until
 
 PATIENCE = 120  # seconds; reached only by a test that fails
 FLAGS = ("--repl-diskless-sync-delay", 0, "--repl-backlog-size", "256mb")
+
+
+class Redis(Connection):
+    """A started server, and a connection to it."""
+
+    program = "redis-server"  # conftest.py sets it from --server
+
+    def __init__(self, *flags):
+        directory = harness.temporary_directory()
+        self.port = harness.free_ports(1)[0]
+        self.url = f"redis://127.0.0.1:{self.port}"
+        self.process = harness.start([self.program, "--port", str(self.port), "--bind", "127.0.0.1", "--dir", directory,
+                                      "--save", "", "--repl-diskless-sync-delay", "0", *map(str, flags)],
+                                     directory + "/log")
+        wait_until(lambda: harness.listens(self.port), 20, "Redis listens")
+        super().__init__(self.port)
+
+
+def folder_of(redis):
+    return Path(redis.call("CONFIG", "GET", "dir")[1].decode())
 
 
 def info(server, section="replication"):
@@ -41,7 +62,7 @@ class Member(Redis):
                          10_000, "--cluster-allow-replica-migration", "no", "--cluster-replica-no-failover", "yes")
         self.name = self.call("CLUSTER", "MYID")
         if slots:
-            self.call_all([["CLUSTER", "SET-CONFIG-EPOCH", 1 + len(others)], ["CLUSTER", "ADDSLOTSRANGE", *slots]])
+            self.pipeline([["CLUSTER", "SET-CONFIG-EPOCH", 1 + len(others)], ["CLUSTER", "ADDSLOTSRANGE", *slots]])
         for other in others:
             self.call("CLUSTER", "MEET", "127.0.0.1", other.port, other.bus)
         for one, other in [pair for other in others for pair in ((self, other), (other, self))]:

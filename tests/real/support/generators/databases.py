@@ -1,7 +1,7 @@
 """Commands that choose a database or go between databases, and WATCH."""
 
-from generators import draw, maybe
 from harness import request
+from support.generators import draw, maybe
 
 WEIGHT = 10
 KEYS = []
