@@ -227,8 +227,8 @@ Result<void> set_and_expire_fields(Args args, Store& store, std::string& out) {
 }  // namespace
 
 std::span<const CommandSpec> field_expiry_commands() {
-  constexpr uint64_t kExpires = kWriteFast | kMayExpire | kVersion4;
-  constexpr uint64_t kShows = kReadFast | kVersion4;
+  constexpr CommandFlags kExpires = kWriteFast | kMayExpire | kVersion4;
+  constexpr CommandFlags kShows = kReadFast | kVersion4;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"hexpire", -6, kExpires, 1, 1, 1, "hash", "9.0.0", "Sets the time to live of fields in seconds", replying<expire_fields<Unit::kSeconds, false>>, {.needs = acl::kOnlyWrites}},

@@ -166,7 +166,7 @@ void add_decimal_to_field(Args args, Store& store, std::string& out) {
 }  // namespace
 
 std::span<const CommandSpec> hash_commands() {
-  constexpr uint64_t kLists = kRead | kLongReply;
+  constexpr CommandFlags kLists = kRead | kLongReply;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"hdel", -3, kWriteFast, 1, 1, 1, "hash", "2.0.0", "Deletes fields, and the hash with its last field", erase_fields<Type::kHash>, {.needs = acl::kOnlyWrites}},

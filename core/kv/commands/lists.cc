@@ -318,8 +318,8 @@ void trim_list(Args args, Store& store, std::string& out) {
 }  // namespace
 
 std::span<const CommandSpec> list_commands() {
-  constexpr uint64_t kMoves = kDrains | kGrow | kReturnsValues;
-  constexpr uint64_t kWaits = kBlocking | kNoScript;
+  constexpr CommandFlags kMoves = kDrains | kGrow | kReturnsValues;
+  constexpr CommandFlags kWaits = kBlocking | kNoScript;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"blmove", 6, kMoves | kWaits, 1, 2, 1, "list", "6.2.0", "Waits for an element and moves it to another list", move_element<true>, {.needs = acl::kMovesToSecondKey}},

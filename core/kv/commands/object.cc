@@ -61,9 +61,9 @@ void get_frequency(Args args, Reading& reading, std::string& out) {
 constexpr CommandSpec kRows[] = {
   {"object", -2, kLocal | kContainer, 0, 0, 0, "generic", "2.2.3", "Commands that describe how a key is kept"},
   {"object|encoding", 3, kRead | kInspects, 2, 2, 1, "generic", "2.2.3", "Names the encoding of Redis that is nearest to a key's form", get_encoding, {.needs = acl::kShowsNoValue}},
-  {"object|freq", 3, kRead | kInspects | kShowsFrequency, 2, 2, 1, "generic", "4.0.0", "Returns the logarithmic count of a key's uses, under an LFU policy", get_frequency, {.needs = acl::kShowsNoValue}},
+  {"object|freq", 3, kRead | kInspects | kShowsUse | kShowsFrequency, 2, 2, 1, "generic", "4.0.0", "Returns the logarithmic count of a key's uses, under an LFU policy", get_frequency, {.needs = acl::kShowsNoValue}},
   {"object|help", 2, kAnywhere, 0, 0, 0, "generic", "6.2.0", "Lists the sub-commands", list_subcommands},
-  {"object|idletime", 3, kRead | kInspects | kShowsIdleTime, 2, 2, 1, "generic", "2.2.3", "Returns the seconds since a key was last used through any node", get_constant<0>, {.needs = acl::kShowsNoValue}},
+  {"object|idletime", 3, kRead | kInspects | kShowsUse, 2, 2, 1, "generic", "2.2.3", "Returns the seconds since a key was last used through any node", get_constant<0>, {.needs = acl::kShowsNoValue}},
   {"object|refcount", 3, kRead | kInspects, 2, 2, 1, "generic", "2.2.3", "Returns 1, because keys share no values", get_constant<1>, {.needs = acl::kShowsNoValue}},
 };
 // clang-format on

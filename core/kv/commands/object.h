@@ -8,7 +8,7 @@
 
 namespace mneme::kv {
 
-inline bool shows_use(const CommandSpec& spec) { return spec.is(kShowsIdleTime) || spec.is(kShowsFrequency); }
+inline bool shows_use(const CommandSpec& spec) { return spec.is(kShowsUse); }
 
 // Valkey's errors.
 inline constexpr std::string_view kNoFrequency =

@@ -28,7 +28,7 @@ Result<void> list_recent_changes(Args args, Reading& reading, std::string& out) 
 }  // namespace
 
 std::span<const CommandSpec> position_commands() {
-  constexpr uint64_t kFollows = kRead | kInternal | kNoMulti | kNamesSlot | kVersion4;
+  constexpr CommandFlags kFollows = kRead | kInternal | kNoMulti | kNamesSlot | kVersion4;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.changes", -3, kFollows, 0, 0, 0, "mneme", "0.2.0", "Lists the keys that have changed since an index", replying<list_recent_changes>},

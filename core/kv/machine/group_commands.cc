@@ -140,7 +140,7 @@ void convert_collection(Args args, RunningUnit& unit, std::string& out) {
 }  // namespace
 
 std::span<const CommandSpec> group_commands() {
-  constexpr uint64_t kFromNodes = kWrite | kInternal | kNoMulti;
+  constexpr CommandFlags kFromNodes = kWrite | kInternal | kNoMulti;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.alter", 2, kFromNodes, 0, 0, 0, "mneme", "0.1.0", "Changes the shard map", map_alter},

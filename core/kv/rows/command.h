@@ -30,6 +30,7 @@
 
 #include "core/kv/rows/acl_categories.h"
 #include "core/kv/rows/acl_needs.h"
+#include "core/kv/rows/command_flags.h"
 #include "core/kv/rows/text.h"
 #include "core/protocol/size_errors.h"
 #include "core/shard/slot_rules.h"
@@ -42,83 +43,6 @@ class RespSession;
 }  // namespace mneme::node
 
 namespace mneme::kv {
-
-enum CommandFlag : uint64_t {
-  // Redis flags, which COMMAND reports.
-  kWrite = 1 << 0,
-  kRead = 1 << 1,
-  kDenyOom = 1 << 2,  // may add data, so it is refused when memory is full
-  kAdmin = 1 << 3,
-  kNoScript = 1 << 4,
-  kLoading = 1 << 5,
-  kStale = 1 << 6,
-  kFast = 1 << 7,
-  kNoAuth = 1 << 8,
-  // Flags of Mneme. COMMAND reports only kNoMulti.
-  kLocal = 1 << 16,               // executed by the connection, never by the state machine
-  kContainer = 1 << 17,           // has sub-commands
-  kNoMulti = 1 << 18,             // refused between MULTI and EXEC
-  kMayExpire = 1 << 19,           // may give a key a time to live
-  kDangerous = 1 << 20,           // in the category @dangerous
-  kInternal = 1 << 21,            // only nodes may send it; clients get "unknown command"
-  kAllKeys = 1 << 22,             // concerns all keys of the store
-  kNamesSlot = 1 << 23,           // its third word is a hash slot
-  kMeta = 1 << 24,                // executed by the meta group, because it is about sessions
-  kReturnsValues = 1 << 25,       // its reply has the values of its keys, or of fields
-  kOptionReturnsValue = 1 << 26,  // the same, but only with the option GET
-  kLongReply = 1 << 27,           // its reply may have any length
-  kImmediate = 1 << 28,           // executed at once even between MULTI and EXEC
-  kPerMaster = 1 << 29,           // cluster clients combine the replies of all masters; see Config::led_keyspace
-  kNumKeys = 1 << 30,             // an argument says how many keys follow it; see CommandSpec::last_key
-  kBlocking = uint64_t{1} << 31,  // the node repeats it while its reply is a null (blocking.h)
-  kScript = uint64_t{1} << 32,    // may use any key; without keys it goes to the shard with slot 0
-
-  // The cluster version that has added the command; see version_of_command(). Scripts in older log entries do not know
-  // the command (old/old_script_host.cc). The commands of versions 1 and 2 have no flag.
-  kVersion3 = uint64_t{1} << 34,
-  kVersion4 = uint64_t{1} << 46,
-  kVersion6 = uint64_t{1} << 47,
-
-  kBlockOption = uint64_t{1} << 35,      // with kBlocking: only with BLOCK (commands/streams/read_arguments.h)
-  kNamesScript = uint64_t{1} << 36,      // with kScript: its second word is a SHA-1 or a name, not the source
-  kNamesSession = uint64_t{1} << 37,     // with kMeta: its third word is a session, which the user must own
-  kPops = uint64_t{1} << 38,             // removes the elements that it returns
-  kReturnsAnyValue = uint64_t{1} << 39,  // returns values of keys that it does not name, so it needs all keys
-
-  kLongArgument = uint64_t{1} << 45,   // an argument may be as long as a value, although the command has no keys
-  kCallsFunction = uint64_t{1} << 50,  // with kNamesScript: its second word is the name of a function
-  kCommitStep = uint64_t{1} << 49,     // no lock stops it; mainly those of transactions/messages.h
-  kDrains = uint64_t{1} << 51,         // with kDenyOom: adds little, and workers need it on a full disk
-  kOrdered = uint64_t{1} << 53,        // with kAllKeys: all shards execute such commands in one order (command_order.h)
-  kPassesSeal = uint64_t{1} << 54,     // with kInternal: a sealed shard executes it (upkeep/reshard.h)
-  kAddsRecord = uint64_t{1} << 55,     // with kCommitStep: may leave a commit record
-  kSearches = uint64_t{1} << 56,       // with a ListFunction: asks the index that its second word names (core/search)
-  kDuringRestore = uint64_t{1} << 60,  // uses keys, but a shard that is loading a backup executes it
-
-  // For eviction and OBJECT, other commands of clients use their keys (table/uses/use_recorder.h).
-  kInspects = uint64_t{1} << 58,        // does not use its keys
-  kTouches = uint64_t{1} << 59,         // uses them even after CLIENT NO-TOUCH ON
-  kShowsIdleTime = uint64_t{1} << 62,   // the client's node completes the reply (commands/object.h)
-  kShowsFrequency = uint64_t{1} << 63,  // the same
-
-  // The remaining flags are for local commands.
-  // Waits for the earlier commands of its pipeline: it shows or resets their effects, or changes which messages the
-  // client gets and in which form.
-  kAfterEarlier = uint64_t{1} << 40,
-  kForSubscribers = uint64_t{1} << 41,  // allowed while subscribed in RESP2, where other replies look like messages
-  kUsesShards = uint64_t{1} << 42,      // sends commands to shards, so it waits for the current users as those do
-  kStaleUsers = uint64_t{1} << 43,      // with kAdmin: does not wait until the node knows the current users
-  kBeforeFounding = uint64_t{1} << 44,  // the same, but only while the node is in no cluster
-  kAwaitsReplicas = uint64_t{1} << 48,  // outside of transactions, waits for the count that it asks for
-  kForSentinels = uint64_t{1} << 52,    // allowed on the Sentinel port, like the group "connection" and kForSubscribers
-};
-
-// Usual combinations of flags.
-inline constexpr uint64_t kWriteFast = kWrite | kFast;
-inline constexpr uint64_t kReadFast = kRead | kFast;
-inline constexpr uint64_t kGrow = kWrite | kDenyOom;
-inline constexpr uint64_t kGrowFast = kGrow | kFast;
-inline constexpr uint64_t kAnywhere = kLocal | kLoading | kStale;  // works without data and without a leader
 
 // How a command whose keys are in several shards is executed: each shard gets a part, and this is how their replies
 // become one (core/service/routing/scatter.h).
@@ -200,7 +124,7 @@ struct CommandTraits {
 struct CommandSpec {
   std::string_view name;  // lower case
   int8_t arity;           // number of arguments, including the name; -n: at least n
-  uint64_t flags;
+  CommandFlags flags;
   int8_t first_key;  // position of the first key; 0: the command has no keys
   // Position of the last key; negative: counted from the end. With kNumKeys the position of the number of keys, which
   // follow it; the arguments from first_key up to that number are keys, too.
@@ -215,7 +139,7 @@ struct CommandSpec {
       execute = {};
   CommandTraits traits = {};
 
-  bool is(CommandFlag flag) const { return (flags & flag) != 0; }
+  bool is(CommandFlag auto flag) const { return flags.has(flag); }
   bool is_cheap() const { return traits.is_cheap.value_or(is(kFast)); }
   bool lists() const { return std::holds_alternative<ListFunction>(execute); }
   bool publishes() const { return traits.channels == ChannelUse::kPublishes || publishes_sharded(); }
@@ -274,7 +198,7 @@ class CommandTable {
 [[nodiscard]] uint32_t needed_version(const CommandSpec& spec, Args args);
 // The same without regard to its options.
 [[nodiscard]] inline uint32_t version_of_command(const CommandSpec& spec) {
-  return spec.is(kVersion6) ? 6 : spec.is(kVersion4) ? 4 : spec.is(kVersion3) ? 3 : 2;
+  return static_cast<uint32_t>(spec.flags.added_in());
 }
 
 // True if the reply has no stored values, so the size of the command bounds it.

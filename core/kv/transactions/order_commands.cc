@@ -61,7 +61,7 @@ void finish_command(Args args, RunningUnit& unit, std::string& out) {
 }  // namespace
 
 std::span<const CommandSpec> order_commands() {
-  constexpr uint64_t kStep = kInternal | kCommitStep | kNoScript | kNoMulti | kVersion4;
+  constexpr CommandFlags kStep = kInternal | kCommitStep | kNoScript | kNoMulti | kVersion4;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.apply", 3, kStep | kWrite | kLongArgument, 0, 0, 0, "mneme", "0.3.0", "Executes a numbered command for all shards", apply_command},

@@ -261,7 +261,7 @@ void change_barrier(Args args, RunningUnit& unit, std::string& out) {
 }  // namespace
 
 std::span<const CommandSpec> commit_commands() {
-  constexpr uint64_t kStep = kInternal | kCommitStep | kNoScript | kVersion4;
+  constexpr CommandFlags kStep = kInternal | kCommitStep | kNoScript | kVersion4;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.await", -2, kStep | kRead, 2, -1, 1, "mneme", "0.2.0", "Waits until keys are no longer locked", await_keys},

@@ -134,7 +134,7 @@ Evicted Evicted::decode(std::string_view bytes) {
 }
 
 std::span<const CommandSpec> eviction_commands() {
-  constexpr uint64_t kOfNodes = kInternal | kNoScript | kNoMulti | kVersion4;
+  constexpr CommandFlags kOfNodes = kInternal | kNoScript | kNoMulti | kVersion4;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.evict", -4, kOfNodes | kWrite, 0, 0, 0, "mneme", "0.3.0", "Deletes unchanged keys to make room", evict_keys},

@@ -121,7 +121,7 @@ bool Remainder::merge(const Remainder& other) {
 }
 
 std::span<const CommandSpec> reshard_commands() {
-  constexpr uint64_t kOfReshard = kInternal | kWrite | kPassesSeal | kNoScript | kVersion4;
+  constexpr CommandFlags kOfReshard = kInternal | kWrite | kPassesSeal | kNoScript | kVersion4;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.seal", 2, kOfReshard | kNoMulti, 0, 0, 0, "mneme", "0.3.0", "Stops a shard for the end of a reshard", seal_shard},

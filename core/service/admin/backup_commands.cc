@@ -163,7 +163,7 @@ void answer_backup_command(Server& server, Client& client, kv::Args args, std::s
 
 std::span<const kv::CommandSpec> backup_commands() {
   using namespace kv;  // the flags
-  constexpr uint64_t kCopying = kLocal | kAdmin | kNoScript | kNoMulti;
+  constexpr CommandFlags kCopying = kLocal | kAdmin | kNoScript | kNoMulti;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.backup", -2, kLocal | kContainer, 0, 0, 0, "mneme", "0.2.0", "Commands that `mneme backup` sends"},

@@ -85,7 +85,7 @@ void answer_import_command(Server& server, Client& client, kv::Args args, std::s
 
 std::span<const kv::CommandSpec> import_commands() {
   using namespace kv;  // the flags
-  constexpr uint64_t kImporting = kLocal | kAdmin | kNoScript | kNoMulti | kAfterEarlier;
+  constexpr CommandFlags kImporting = kLocal | kAdmin | kNoScript | kNoMulti | kAfterEarlier;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.import", -2, kLocal | kContainer, 0, 0, 0, "mneme", "0.3.0", "Commands that `mneme import` sends"},

@@ -341,7 +341,7 @@ void put_operator_error(std::string& out, const Error& error) {
 
 std::span<const kv::CommandSpec> operator_commands() {
   using namespace kv;  // the flags
-  constexpr uint32_t kOperator = kLocal | kAdmin | kNoScript | kNoMulti;
+  constexpr CommandFlags kOperator = kLocal | kAdmin | kNoScript | kNoMulti;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.add", -3, kOperator, 0, 0, 0, "mneme", "0.1.0", "Begins to add a replica of a shard on a node", execute<&Operator::add>},

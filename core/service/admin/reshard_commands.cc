@@ -118,7 +118,7 @@ void answer_reshard_command(Server& server, Client& /*client*/, kv::Args args, s
 
 std::span<const kv::CommandSpec> resharding_commands() {
   using namespace kv;  // the flags
-  constexpr uint64_t kOfOperator = kLocal | kAdmin | kNoScript | kNoMulti;
+  constexpr CommandFlags kOfOperator = kLocal | kAdmin | kNoScript | kNoMulti;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.reshard", -2, kLocal | kContainer, 0, 0, 0, "mneme", "0.3.0", "Commands that `mneme cluster reshard` sends"},

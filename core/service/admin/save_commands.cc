@@ -38,7 +38,7 @@ void get_last_save(Server& server, Client& /*client*/, kv::Args /*args*/, std::s
 
 std::span<const kv::CommandSpec> saving_commands() {
   using namespace kv;  // the flags
-  constexpr uint64_t kSaves = kLocal | kAdmin | kNoScript | kAfterEarlier;
+  constexpr CommandFlags kSaves = kLocal | kAdmin | kNoScript | kAfterEarlier;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"bgrewriteaof", 1, kSaves, 0, 0, 0, "server", "1.0.0", "The same as BGSAVE", save_in_background<true>},

@@ -17,6 +17,22 @@ Words keys_of(const CommandSpec& spec, const Words& words) {
 
 }  // namespace
 
+TEST_CASE("flags of different enums do not overlap") {
+  const auto check_each = [](auto... flags) {
+    const auto count_in = [=](CommandFlags set) { return (int{set.has(flags)} + ...); };
+    CHECK(((count_in(flags) == 1) && ...));
+    CHECK(count_in((flags | ...)) == int{sizeof...(flags)});
+  };
+  check_each(kWrite, kBlocking, kLocal, kContainer, kReturnsValues, kMayExpire, kScript, kInternal, kInspects,
+             kImmediate, kAwaitsReplicas);
+}
+
+TEST_CASE("combined flags have the highest of their cluster versions") {
+  CHECK((kWrite | kFast).added_in() == kVersion2);
+  CHECK((kVersion3 | kWrite | kVersion4).added_in() == kVersion4);
+  CHECK((kVersion6 | kVersion3).added_in() == kVersion6);
+}
+
 TEST_CASE("a command table finds each of 400 rows") {
   Words names(400);
   std::vector<CommandSpec> rows(names.size());

@@ -111,7 +111,7 @@ Result<void> restore_key(Args args, Store& store, std::string& out) {
   return {};
 }
 
-constexpr uint64_t kRestoreFlags = kGrow | kMayExpire | kDangerous | kLongArgument | kVersion3;
+constexpr CommandFlags kRestoreFlags = kGrow | kMayExpire | kDangerous | kLongArgument | kVersion3;
 // clang-format off
 constexpr CommandSpec kDumpRows[] = {
   {"dump", 2, kRead | kLongReply | kVersion3, 1, 1, 1, "generic", "2.6.0", "Returns a value in the format of Redis, for RESTORE", replying<dump_key>},

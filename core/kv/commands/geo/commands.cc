@@ -132,8 +132,8 @@ KeyRanges keys_of_radius(Args args) {
 }
 
 using enum Syntax;
-constexpr uint64_t kFinds = kRead | kLongReply | kVersion4;
-constexpr uint64_t kFindsOrStores = kGrow | kLongReply | kVersion4;
+constexpr CommandFlags kFinds = kRead | kLongReply | kVersion4;
+constexpr CommandFlags kFindsOrStores = kGrow | kLongReply | kVersion4;
 // clang-format off
 constexpr CommandSpec kGeoRows[] = {
   {"geoadd", -5, kGrow | kVersion4, 1, 1, 1, "geo", "3.2.0", "Adds places to a sorted set, or moves them", replying<add_places>, {.needs = acl::kOnlyWrites, .is_cheap = true}},

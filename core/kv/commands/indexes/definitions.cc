@@ -82,7 +82,7 @@ void lack_indexes(Args /*args*/, Listing& /*listing*/, std::string& out) {
   put_error(out, "ERR indexes are searched only outside the log");
 }
 
-constexpr uint64_t kDefines = kWrite | kNoScript | kNoMulti | kAllKeys | kOrdered | kVersion6;
+constexpr CommandFlags kDefines = kWrite | kNoScript | kNoMulti | kAllKeys | kOrdered | kVersion6;
 // clang-format off
 constexpr CommandSpec kDefinitionRows[] = {
   {"ft._list", 1, kNoScript | kLongReply | kVersion6, 0, 0, 0, "search", "2.0.0", "Lists the indexes", list_indexes},

@@ -252,7 +252,7 @@ Result<void> get_names(Args args, Reading& reading, std::string& out) {
   return inspect(args, reading, {Form::kObject, put, "", no_path_or("not an object").error().message}, out);
 }
 
-constexpr uint64_t kShows = kReadsDocument | kLongReply;
+constexpr CommandFlags kShows = kReadsDocument | kLongReply;
 template <uint32_t (*kFindVersion)(Args) = version_for_path<>>
 constexpr CommandTraits kShowsMatches{.max_values = all_values, .find_version = kFindVersion};
 uint32_t version_of_get(Args args) { return version_for_paths(args.subspan(2)); }

@@ -8,9 +8,9 @@
 
 namespace mneme::kv::json {
 
-inline constexpr uint64_t kReadsDocument = kRead | kVersion6;
-inline constexpr uint64_t kGrowsDocument = kGrow | kVersion6;
-inline constexpr uint64_t kShrinksDocument = kWrite | kVersion6;
+inline constexpr CommandFlags kReadsDocument = kRead | kVersion6;
+inline constexpr CommandFlags kGrowsDocument = kGrow | kVersion6;
+inline constexpr CommandFlags kShrinksDocument = kWrite | kVersion6;
 
 inline constexpr std::string_view kNoDocument = "ERR could not perform this operation on a key that doesn't exist";
 inline constexpr std::string_view kNoPath = "ERR Path does not exist";

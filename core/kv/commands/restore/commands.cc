@@ -130,7 +130,7 @@ void restore_single_key(Args args, RunningUnit& unit, std::string& out) {
 }  // namespace
 
 std::span<const CommandSpec> restore_commands() {
-  constexpr uint64_t kRestoring = kAdmin | kNoScript | kNoMulti | kVersion3;
+  constexpr CommandFlags kRestoring = kAdmin | kNoScript | kNoMulti | kVersion3;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"mneme.restore", -2, kLocal | kContainer | kVersion3, 0, 0, 0, "mneme", "0.2.0", "Commands that `mneme restore` sends"},

@@ -265,9 +265,9 @@ void call_function(Args args, RunningUnit& unit, std::string& out) {
   if (is_compiled) run_script(invocation, traits, read_only, unit, out);
 }
 
-constexpr uint64_t kCalls = kScript | kNamesScript | kCallsFunction | kNumKeys | kNoScript | kVersion4;
-constexpr uint64_t kChanges = kWrite | kNoScript | kAllKeys | kOrdered | kVersion4;
-constexpr uint64_t kShows = kNoScript | kLongReply | kVersion4;
+constexpr CommandFlags kCalls = kScript | kNamesScript | kCallsFunction | kNumKeys | kNoScript | kVersion4;
+constexpr CommandFlags kChanges = kWrite | kNoScript | kAllKeys | kOrdered | kVersion4;
+constexpr CommandFlags kShows = kNoScript | kLongReply | kVersion4;
 constexpr acl::Categories kChanging = acl::categories({"scripting", "write"});
 // clang-format off
 constexpr CommandSpec kFunctionRows[] = {

@@ -100,7 +100,7 @@ void flush_scripts(Args args, RunningUnit& unit, std::string& out) {
   put_ok(out);
 }
 
-constexpr uint64_t kRunsScript = kScript | kNumKeys | kNoScript;
+constexpr CommandFlags kRunsScript = kScript | kNumKeys | kNoScript;
 
 }  // namespace
 

@@ -272,7 +272,7 @@ void store_combination(Args args, Store& store, std::string& out) {
 std::span<const CommandSpec> set_algebra_commands() {
   using enum SetOperation;
   using enum Type;
-  constexpr uint64_t kLists = kRead | kLongReply;
+  constexpr CommandFlags kLists = kRead | kLongReply;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"sdiff", -2, kLists, 1, -1, 1, "set", "1.0.0", "Returns the members that only the first set has", get_combination<kSet, kDifference>},

@@ -171,7 +171,7 @@ void store_sorted_range(Args args, Store& store, std::string& out) {
 std::span<const CommandSpec> sorted_range_commands() {
   using enum Direction;
   using enum RangeBy;
-  constexpr uint64_t kLists = kRead | kLongReply;
+  constexpr CommandFlags kLists = kRead | kLongReply;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"zcount", 4, kReadFast, 1, 1, 1, "sorted-set", "2.0.0", "Counts the members between two scores", count_sorted_range<kScore>},

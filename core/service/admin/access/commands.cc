@@ -209,8 +209,8 @@ void with_one_option(Server& server, Client& client, Args args, std::string& out
 
 std::span<const mneme::kv::CommandSpec> mneme::node::acl_commands() {
   using namespace acl_command;
-  constexpr uint64_t kForAll = kv::kAnywhere | kv::kNoScript | kv::kAfterEarlier;
-  constexpr uint64_t kForAdmins = kForAll | kv::kAdmin;
+  constexpr kv::CommandFlags kForAll = kv::kAnywhere | kv::kNoScript | kv::kAfterEarlier;
+  constexpr kv::CommandFlags kForAdmins = kForAll | kv::kAdmin;
   // clang-format off
   static constexpr kv::CommandSpec kRows[] = {
     {"acl", -2, kv::kLocal | kv::kContainer, 0, 0, 0, "server", "6.0.0", "Commands about users"},

@@ -255,7 +255,7 @@ void announce_masters(Server& server) {
 
 std::span<const kv::CommandSpec> sentinel_commands() {
   using namespace sentinel;
-  constexpr uint64_t kAsks = kv::kAnywhere | kv::kNoScript;
+  constexpr kv::CommandFlags kAsks = kv::kAnywhere | kv::kNoScript;
   // clang-format off
   static constexpr kv::CommandSpec kRows[] = {
     {"sentinel", -2, kv::kLocal | kv::kContainer, 0, 0, 0, "connection", "2.8.4", "Commands by which clients of Sentinel find a node"},

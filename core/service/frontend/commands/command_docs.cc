@@ -18,7 +18,7 @@ namespace {
 using namespace protocol;
 
 struct FlagName {
-  CommandFlag flag;
+  RedisFlag flag;
   std::string_view name;
 };
 constexpr FlagName kFlagNames[] = {

@@ -118,8 +118,8 @@ void count_patterns(Server& server, Client& /*client*/, kv::Args /*args*/, std::
 std::span<const kv::CommandSpec> pubsub_commands() {
   using namespace kv;  // the flags
   using enum Topic;
-  constexpr uint64_t kHere = kAnywhere | kNoScript | kAfterEarlier | kForSubscribers;
-  constexpr uint64_t kAsksAll = kLocal | kStale | kAfterEarlier;
+  constexpr CommandFlags kHere = kAnywhere | kNoScript | kAfterEarlier | kForSubscribers;
+  constexpr CommandFlags kAsksAll = kLocal | kStale | kAfterEarlier;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"psubscribe", -2, kHere, 0, 0, 0, "pubsub", "2.0.0", "Listens to the channels that match patterns", subscribe<kPattern>, {.channels = ChannelUse::kSubscribesToPatterns}},

@@ -136,7 +136,7 @@ Result<std::string> answer_about_replicas(const Server& server, std::string_view
 
 std::span<const kv::CommandSpec> waiting_commands() {
   using namespace kv;  // the flags
-  constexpr uint64_t kWaits = kLocal | kNoScript | kUsesShards | kAwaitsReplicas;
+  constexpr CommandFlags kWaits = kLocal | kNoScript | kUsesShards | kAwaitsReplicas;
   constexpr acl::Categories kSubject = acl::categories({"connection", "blocking"});
   // clang-format off
   static constexpr CommandSpec kRows[] = {

@@ -195,7 +195,7 @@ void replying_locally(Server& server, Client& client, kv::Args args, std::string
 
 std::span<const kv::CommandSpec> search_commands() {
   using namespace kv;  // the flags
-  constexpr uint64_t kAsksShards = kLocal | kNoScript | kNoMulti | kAfterEarlier | kUsesShards;
+  constexpr CommandFlags kAsksShards = kLocal | kNoScript | kNoMulti | kAfterEarlier | kUsesShards;
   // clang-format off
   static constexpr CommandSpec kRows[] = {
     {"ft.dropindex", -2, kAsksShards | kWrite | kDangerous, 0, 0, 0, "search", "2.0.0", "Removes an index, and with DD its keys", replying_locally<drop_index>},

@@ -153,7 +153,7 @@ void client_trackinginfo(Server& server, Client& client, Args args, std::string&
 
 std::span<const mneme::kv::CommandSpec> mneme::node::tracking_commands() {
   using namespace caching;
-  constexpr uint64_t kOfConnection = kv::kAnywhere | kv::kNoScript;
+  constexpr kv::CommandFlags kOfConnection = kv::kAnywhere | kv::kNoScript;
   // clang-format off
   static constexpr kv::CommandSpec kRows[] = {
     {"client|caching", 3, kOfConnection | kv::kNoMulti, 0, 0, 0, "connection", "6.0.0", "Says whether the client caches the reply to its next command", client_caching},
