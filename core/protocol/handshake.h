@@ -98,7 +98,7 @@ enum class Purpose : uint8_t {
 
 // Lua leaves some arithmetic to the processor, such as string.format('%d', 1e30). Replicas on different architectures
 // would get different results, so their nodes refuse each other. Values are part of the wire format.
-enum class Processor : uint8_t { kUnknown, kX86, kArm, kOther };
+enum class Processor : uint8_t { kX86 = 1, kArm = 2, kOther = 3 };
 #if defined(__x86_64__)
 inline constexpr Processor kOwnProcessor = Processor::kX86;
 #elif defined(__aarch64__)
@@ -113,7 +113,7 @@ using Nonce = std::array<uint64_t, 4>;
 struct Greeting {
   uint16_t min_version = kMinPeerVersion;
   uint16_t max_version = kMaxPeerVersion;
-  Processor processor = Processor::kUnknown;
+  Processor processor = kOwnProcessor;
   Nonce nonce{};
 
   bool operator==(const Greeting&) const = default;

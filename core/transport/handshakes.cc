@@ -36,7 +36,7 @@ std::unexpected<Error> refused(env::Stream& stream, std::string_view head) {
 }  // namespace
 
 std::string Handshakes::greet() {
-  protocol::Greeting greeting{.processor = protocol::kOwnProcessor};
+  protocol::Greeting greeting;
   const uint64_t nth = ++greetings_;
   for (size_t i = 0; i < greeting.nonce.size(); ++i) greeting.nonce[i] = env_.random.draw(Site::kPeerNonce, nth, i);
   return protocol::encode(greeting);
@@ -121,7 +121,7 @@ Result<Handshakes::Accepted> Handshakes::check(env::Stream& stream, std::string&
                                       "start them with the same release",
                                       protocol::kMinPeerVersion, protocol::kMaxPeerVersion, theirs.min_version,
                                       theirs.max_version));
-  if (theirs.processor != protocol::Processor::kUnknown && theirs.processor != protocol::kOwnProcessor)
+  if (theirs.processor != protocol::kOwnProcessor)
     return refuse(stream,
                   "the two nodes have different processor architectures, on which scripts can give different results: "
                   "run all nodes on one, and move to another with a backup");

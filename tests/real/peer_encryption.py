@@ -15,6 +15,7 @@ import harness
 from harness import Connection, Node, require, wait_until
 
 GREETING_BYTES = 64
+OWN_PROCESSOR = {"x86_64": 1, "aarch64": 2}.get(os.uname().machine, 3)  # see core/protocol/handshake.h
 CONTROL, BULK, JOIN = 1, 2, 3
 OK = b"+OK\r\n"
 
@@ -136,9 +137,9 @@ def nothing_is_readable(binary):
         node.kill()
 
 
-def answer_to_greeting(node, lowest, highest):
+def answer_to_greeting(node, lowest, highest, processor):
     with socket.create_connection((harness.LOOPBACK, node.port), timeout=20) as connection:
-        versions = struct.pack("<HHB5x", lowest, highest, 1)
+        versions = struct.pack("<HHBB4x", lowest, highest, 1, processor)
         connection.sendall(with_checksum(b"\xd7mneme" + versions + os.urandom(32) + bytes(8)))
         head = receive(connection, GREETING_BYTES)
         is_refusal = head[6:8] == bytes(2)
@@ -147,8 +148,9 @@ def answer_to_greeting(node, lowest, highest):
 
 def a_node_that_cannot_encrypt_is_refused(binary):
     node = Node(binary, harness.temporary_directory()).started()
-    require(b"stop all nodes" in answer_to_greeting(node, 5, 5), "release bb8e799 is refused, and told what to do")
-    require(answer_to_greeting(node, 5, 6)[6:10] == struct.pack("<HH", 6, 6), "release d3d1687 gets a greeting")
+    require(b"stop all nodes" in answer_to_greeting(node, 5, 5, 0), "release bb8e799 is refused, and told what to do")
+    require(answer_to_greeting(node, 5, 6, OWN_PROCESSOR)[6:10] == struct.pack("<HH", 6, 6),
+            "release d3d1687 gets a greeting")
     node.kill()
 
 

@@ -55,7 +55,7 @@ TEST_CASE("a node sends an unauthenticated connection a nonce, and closes it whe
   cluster.run([&] {
     REQUIRE(cluster.serves());
     cluster.on_client([&](Env& env) {
-      const std::string greeting = encode(protocol::Greeting{.processor = protocol::kOwnProcessor, .nonce = {1}});
+      const std::string greeting = encode(protocol::Greeting{.nonce = {1}});
       const Instant begun = env.clock.now();
       const std::string answer = answer_to(env, 1, greeting);
       REQUIRE(answer.size() == protocol::kGreetingBytes);
@@ -77,7 +77,9 @@ TEST_CASE("a node refuses a peer with another processor architecture", "[node]")
     cluster.on_client([&](Env& env) {
       const protocol::Greeting other{.processor = protocol::kOwnProcessor == kArm ? kX86 : kArm};
       CHECK(protocol::decode_refusal(answer_to(env, 1, encode(other))).value().contains("processor architectures"));
-      const protocol::Greeting of_bb8e799{.min_version = 5, .max_version = 5, .processor = kUnknown};
+      const protocol::Greeting unnamed{.processor = {}};
+      CHECK(protocol::decode_refusal(answer_to(env, 1, encode(unnamed))).value().contains("processor architectures"));
+      const protocol::Greeting of_bb8e799{.min_version = 5, .max_version = 5, .processor = {}};
       CHECK(protocol::decode_refusal(answer_to(env, 1, encode(of_bb8e799))).value().contains("you speak 5 to 5"));
     });
   });

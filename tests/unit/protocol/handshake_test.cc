@@ -15,8 +15,8 @@ namespace {
 
 const std::vector<std::string> kSecrets{"the secret"};
 const std::vector<std::string> kOthers{"another one"};
-const std::string kThere = encode(Greeting{.min_version = 3, .max_version = 3, .nonce = {1, 2, 3, 4}});
-const std::string kBack = encode(Greeting{.min_version = 3, .max_version = 3, .nonce = {5, 6, 7, 8}});
+const std::string kThere = encode(Greeting{.min_version = 3, .max_version = 3, .processor = {}, .nonce = {1, 2, 3, 4}});
+const std::string kBack = encode(Greeting{.min_version = 3, .max_version = 3, .processor = {}, .nonce = {5, 6, 7, 8}});
 
 Hello some_hello() {
   return {.purpose = Purpose::kBulk,
@@ -153,7 +153,8 @@ TEST_CASE("an answer with a flipped bit, a truncated answer, and the answer to a
 TEST_CASE("decode_greeting refuses other protocols and flipped bits, and common_version other versions", "[protocol]") {
   CHECK(kThere.size() == kGreetingBytes);
   CHECK(detect(static_cast<uint8_t>(kThere[0])) == Protocol::kPeer);
-  CHECK(decode_greeting(kThere).value() == Greeting{.min_version = 3, .max_version = 3, .nonce = {1, 2, 3, 4}});
+  CHECK(decode_greeting(kThere).value() ==
+        Greeting{.min_version = 3, .max_version = 3, .processor = {}, .nonce = {1, 2, 3, 4}});
   CHECK(decode_greeting(std::string(kGreetingBytes, 'x')).error().code == ErrorCode::kInvalid);
   for (size_t bit = 0; bit < kGreetingBytes * 8; ++bit) CHECK_FALSE(decode_greeting(flipped(kThere, bit)).has_value());
   CHECK(common_version({.min_version = 0, .max_version = 9}) == kMaxPeerVersion);
