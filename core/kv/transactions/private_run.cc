@@ -262,7 +262,7 @@ class PrivateTable final : private Lane, private KeyCopies {
       bytes += compare_values();
     }
     if (bytes > unit_.max_changed_bytes) result_.over_budget = {Refusal::kOverCommitRecord, unit_.max_changed_bytes};
-    if (table_.rules->effects_at_participants) add_notes();
+    add_notes();
     for (const auto& [key, changes] : result_.changes) result_.bytes += changes.size();
     for (const ShardCommand& command : result_.shard_commands)
       for (const std::string& word : command.words) result_.bytes += sizeof(std::string) + word.size();

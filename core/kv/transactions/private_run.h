@@ -82,7 +82,7 @@ struct PrivateResult {
 
   uint64_t work = 0;  // The work since the last pause.
 
-  // What one client gets. With Rules::effects_at_participants, its events are in the changes instead.
+  // What one client gets, except for its events, which are in the changes.
   struct Member {
     UnitReplies replies;
     Effects effects;
