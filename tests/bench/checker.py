@@ -18,6 +18,8 @@ PORCUPINE_MS = 601  # for the twenty Jepsen histories, without parsing; see the 
 
 
 def measure(report, flags):
+    if flags.published:
+        return measure_transactions(report, flags)
     out, *_ = run([os.path.join(BUILD, "tests", "bench", "bench_checker"), FOLDER, str(int(501 * flags.scale))], 280)
     result = json.loads(out)
     jepsen = {name: one for name, one in result["recorded"].items() if name.startswith("etcd_")}

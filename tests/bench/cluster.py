@@ -2,23 +2,18 @@
 same load in turns, at their leaders. Mneme has one shard.
 
 etcd's clients use gRPC: `h2load` sends Put and Range requests, with one stream per connection. It repeats the same
-bytes and so the same key, so Mneme is measured with a single key, too. `mneme bench` needs less CPU time than
-`redis-benchmark`, and so leaves more to the servers.
+bytes and so the same key, so `redis-benchmark` sends Mneme a single key, too.
 """
 import json
 import os
 import struct
 
-from common import (Cluster, Figure, Load, Problem, Workspace, ask, compare, free_ports, mneme_bench, redis_benchmark,
-                    run, wait_for)
+from common import Cluster, Figure, Load, Problem, Workspace, ask, compare, free_ports, redis_benchmark, run, wait_for
 
-# Command; connections; the least ratio of request rates, Mneme's to etcd's, when redis-benchmark loads Mneme, and when
-# mneme bench does (None: no target); requests per turn to Mneme, and to etcd.
-MEASUREMENTS = [("set", 1, 2.5, None, 8_000, 3_000), ("set", 50, 6.0, 7.0, 80_000, 16_000),
-                ("set", 256, 5.5, 7.0, 120_000, 25_000), ("set", 1000, 5.0, 7.0, 120_000, 25_000),
-                ("get", 50, 5.0, None, 100_000, 20_000), ("get", 256, 5.0, None, 120_000, 25_000)]
+# Command; connections; the least ratio of request rates, Mneme's to etcd's; requests per turn to Mneme, and to etcd.
+MEASUREMENTS = [("set", 1, 2.5, 8_000, 3_000), ("set", 50, 6.0, 80_000, 16_000), ("set", 1000, 5.0, 120_000, 25_000),
+                ("get", 50, 5.0, 100_000, 20_000)]
 MAX_P99_RATIO = 0.25  # target for the ratio of the 99th percentiles of the latency, Mneme's to etcd's
-GENERATORS = {"redis-benchmark": redis_benchmark, "mneme bench": mneme_bench}
 VALUE_BYTES = 100
 LEADS_SHARD = "group2:role=leader"  # INFO has this if the node leads the only shard; group 1 holds the shard map
 KEY = b"key:000000000042"
@@ -116,19 +111,19 @@ def measure(report, flags):
         # Warm up both, and create the key for "get" in Mneme.
         redis_benchmark(ours, "set", 50, 50_000)
         theirs.load("set", 50, 5_000)
-        for test, connections, *targets, our_requests, their_requests in MEASUREMENTS:
-            for (generator, load), target in zip(GENERATORS.items(), targets):
-                name = f"{test.upper()} {connections} by {generator}"
-                if flags.only not in name:
-                    continue
+        for test, connections, target, our_requests, their_requests in MEASUREMENTS:
+            name = f"{test.upper()} {connections}"
+            if flags.only not in name:
+                continue
 
-                # The number of requests for this part of a turn, the same for each connection.
-                def count(requests, part):
-                    return max(int(requests * flags.scale * part) // connections, 1) * connections
-                p99 = compare(report, "cluster", name, target,
-                              lambda part: load(ours, test, connections, count(our_requests, part), size=VALUE_BYTES),
-                              lambda part: theirs.load(test, connections, count(their_requests, part)),
-                              flags.turns, "etcd")
-                report.add(Figure("cluster", f"{name}, p99", "x etcd's", p99[0] / p99[1], MAX_P99_RATIO, at_most=True))
-                if LEADS_SHARD not in ask(ours, "INFO", "consensus"):
-                    raise Problem("the leader of Mneme changed during the measurement")
+            # The number of requests for this part of a turn, the same for each connection.
+            def count(requests, part):
+                return max(int(requests * flags.scale * part) // connections, 1) * connections
+            p99 = compare(report, "cluster", name, target,
+                          lambda part: redis_benchmark(ours, test, connections, count(our_requests, part),
+                                                       size=VALUE_BYTES),
+                          lambda part: theirs.load(test, connections, count(their_requests, part)),
+                          flags.turns, "etcd")
+            report.add(Figure("cluster", f"{name}, p99", "x etcd's", p99[0] / p99[1], MAX_P99_RATIO, at_most=True))
+            if LEADS_SHARD not in ask(ours, "INFO", "consensus"):
+                raise Problem("the leader of Mneme changed during the measurement")

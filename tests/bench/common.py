@@ -13,7 +13,7 @@ import time
 from dataclasses import asdict, dataclass, field
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-BUILD = os.path.join(ROOT, "build", "release")
+BUILD = os.environ.get("MNEME_BENCH_BUILD") or os.path.join(ROOT, "build", "release")  # script/bench sets it
 MNEME = os.environ.get("MNEME_BENCH_BINARY") or os.path.join(BUILD, "mneme")  # set it to measure another build
 
 sys.path.append(os.path.join(ROOT, "tests", "real"))
@@ -46,6 +46,11 @@ def number(x):
     if x >= 1000:
         return f"{x:,.0f}"
     return f"{x:.1f}" if x >= 100 else f"{x:.2f}" if x >= 1 else f"{x:.3g}"
+
+
+def span(values):
+    """Returns a text such as "0.85..1.10", which tables.select() reads as two numbers."""
+    return f"{number(min(values))}..{number(max(values))}"
 
 
 class Report:
@@ -92,6 +97,7 @@ class Workspace:
 
     def __enter__(self):
         self.mark = harness.mark()
+        os.makedirs(os.path.join(ROOT, "build"), exist_ok=True)
         self.path = harness.temporary_directory("bench-", os.path.join(ROOT, "build"))
         self.servers = []
         return self
@@ -208,13 +214,13 @@ def compare(report, part, name, target, ours, theirs, turns, peer):
         for side in order:
             loads[side].append((ours, theirs)[side](1.0))
     rate = [statistics.median(l.rate for l in side) for side in loads]
-    spread = [f"{min(l.rate for l in side) / 1000:.1f}..{max(l.rate for l in side) / 1000:.1f}k" for side in loads]
+    ratios = [own.rate / other.rate for own, other in zip(*loads)]
     report.add(Figure(part, name, f"x {peer}", rate[0] / rate[1], target, details={
         "ours/s": rate[0], "theirs/s": rate[1],
         "p50 us": "/".join(number(statistics.median(l.p50_us for l in side)) for side in loads),
         "p99 us": "/".join(number(statistics.median(l.p99_us for l in side)) for side in loads),
         "generator's CPU": "/".join(f"{100 * statistics.median(l.generator for l in side):.0f}%" for side in loads),
-        "turns": "/".join(spread)}))
+        "turns": span(ratios)}))
     return [statistics.median(l.p99_us for l in side) for side in loads]
 
 

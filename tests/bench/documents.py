@@ -20,7 +20,7 @@ from three_nodes import GENERATOR
 DOCUMENTS = 1_000_000
 MATCHES = 100
 KEYS = 1000
-QUERY_SECONDS = 1.5
+QUERY_SECONDS = 0.75
 SCHEMA = "ON JSON PREFIX 1 item: SCHEMA $.group AS group TAG $.rank AS rank NUMERIC"
 
 
@@ -49,7 +49,7 @@ def repeating(port: int, requests: int, words: list[str]) -> Callable[[float], L
 
 
 def measure_paths(report: Report, flags: argparse.Namespace) -> None:
-    for name, size, requests in (("1 kB", 1000, 20_000), ("100 kB", 100_000, 1000)):
+    for name, size, requests in (("1 kB", 1000, 10_000), ("100 kB", 100_000, 600)):
         with Workspace() as space:
             servers, ports = start_pair(space)
             document = document_of(size)
@@ -106,6 +106,7 @@ def fill(server: Server, numbers: range, total: int) -> tuple[float, float]:
 def measure_queries(report: Report, flags: argparse.Namespace) -> None:
     total = int(DOCUMENTS * flags.scale)
     chance = random.Random(1)
+    report.add(Figure("documents", "indexed", "documents", total))
 
     def by_tag() -> Command:
         return "FT.SEARCH", "items", f"@group:{{g{chance.randrange(total // MATCHES)}}}", "LIMIT", 0, 10
@@ -127,8 +128,8 @@ def measure_queries(report: Report, flags: argparse.Namespace) -> None:
             path = os.path.join(space.path, name)
             with open(path, "w") as file:
                 file.writelines("\t".join(map(str, query())) + "\n" for _ in range(100_000))
-            compare(report, "documents", f"{name} query, {total:,} documents", 2, querying(ports[0], path),
-                    querying(ports[1], path), flags.turns, "kvrocks")
+            compare(report, "documents", f"{name} query", 2, querying(ports[0], path), querying(ports[1], path),
+                    flags.turns, "kvrocks")
 
 
 def measure_unindexed(report: Report, flags: argparse.Namespace) -> None:
@@ -153,4 +154,5 @@ def measure(report: Report, flags: argparse.Namespace) -> None:
     measure_paths(report, flags)
     measure_one_field(report)
     measure_queries(report, flags)
-    measure_unindexed(report, flags)
+    if not flags.published:
+        measure_unindexed(report, flags)

@@ -1,9 +1,7 @@
 """Draws the plots of plots.py as SVG files. It is a program of its own, because it needs a Python with matplotlib.
 
-Standard input is a JSON list of [path, description, plot]. A plot has a text for its "axis" of ratios, and a "kind":
-
-    ratios   "panels": {title: {series: points}}, side by side, with a line for each label
-    growth   "lines": {name: {"measured": points, "simulated": points}}, whose labels are numbers of nodes
+Standard input is a JSON list of [path, description, plot]. A plot has a text for its "axis" of ratios, and "panels":
+{title: {series: points}}. The panels stand side by side, with a line for each label.
 
 A point is [label, ratio]. The same input and the same matplotlib give the same bytes. The background is white and
 opaque, so a plot is also legible on a dark page.
@@ -44,29 +42,10 @@ def ratios(plot: dict[str, Any]) -> Figure:
         for (name, points), colour, marker in zip(panel.items(), COLOURS, MARKERS):
             axes.plot([ratio for _, ratio in points], [labels.index(label) for label, _ in points], marker,
                       color=colour, alpha=0.75, markersize=6, markeredgewidth=0, label=name)
-        mark_ratios(axes.xaxis, (1, 2, 3, 5, 7))
+        mark_ratios(axes.xaxis, (1, 2, 3, 5))
     if len(row[0].get_legend_handles_labels()[1]) > 1:
         row[-1].legend(loc="upper left", bbox_to_anchor=(1, 1), handletextpad=0, borderaxespad=0)
     figure.supxlabel(plot["axis"], fontsize=10)
-    return figure
-
-
-def growth(plot: dict[str, Any]) -> Figure:
-    figure = Figure((WIDTH, 4), layout="constrained")
-    axes = figure.subplots()
-    axes.set(xscale="log", yscale="log", xlabel="nodes, with a core each", ylabel=plot["axis"])
-    sizes = set()
-    for (name, line), colour, marker in zip(plot["lines"].items(), COLOURS, MARKERS):
-        measured = [(1, 1.0), *((int(nodes), ratio) for nodes, ratio in line["measured"])]
-        simulated = [(int(nodes), ratio) for nodes, ratio in line["simulated"]]
-        axes.plot(*zip(*simulated), linestyle="--", marker=marker, color=colour, markerfacecolor="white", linewidth=1)
-        axes.plot(*zip(*measured), marker=marker, color=colour, label=name)
-        sizes |= {nodes for nodes, _ in measured + simulated}
-    axes.plot([], [], "--o", color="#666", markerfacecolor="white", linewidth=1, label="simulated: an upper bound")
-    axes.set_xticks(sorted(sizes), map(str, sorted(sizes)))
-    axes.xaxis.set_minor_locator(NullLocator())
-    mark_ratios(axes.yaxis, (1, 3))
-    axes.legend()
     return figure
 
 
@@ -74,8 +53,7 @@ def main() -> None:
     matplotlib.rcdefaults()  # ignores the user's settings
     matplotlib.rcParams.update(STYLE)
     for path, description, plot in json.load(sys.stdin):
-        figure = {"ratios": ratios, "growth": growth}[plot["kind"]](plot)
-        figure.savefig(path, format="svg", metadata={"Date": None, "Creator": None, "Description": description})
+        ratios(plot).savefig(path, format="svg", metadata={"Date": None, "Creator": None, "Description": description})
 
 
 if __name__ == "__main__":

@@ -1,9 +1,10 @@
 """Compares the hit rate of eviction with Valkey's, and measures what eviction costs SET.
 
-A client reads 100,000 keys with Zipf's distribution (exponent 0.9) through all three nodes, and sets each key that it
-misses. `max-data` has room for about a tenth of them. Valkey gets the same requests at the same pace, and the memory
-for as many keys. Its buffers take a part of that memory, so it ends with fewer keys, which favours Mneme's hit rate.
-Hits count in the second half. The rate of SET is that of new keys at the bound, beside the same cluster without one.
+A client reads 100,000 keys times `--scale` with Zipf's distribution (exponent 0.9) through all three nodes, and sets
+each key that it misses. `max-data` has room for about a tenth of them. Valkey gets the same requests at the same pace,
+and the memory for as many keys. Its buffers take a part of that memory, so it ends with fewer keys, which favours
+Mneme's hit rate. Hits count in the second half. The rate of SET is that of new keys at the bound, beside the same
+cluster without one.
 """
 import argparse
 import itertools
@@ -100,9 +101,10 @@ def compare_rates(report: Report, shards: int, requests: int, turns: int) -> Non
 
 
 def measure(report: Report, flags: argparse.Namespace) -> None:
-    for shards in (1, 16):
+    for shards in (1,) if flags.published else (1, 16):
         compare_rates(report, shards, int(50_000 * flags.scale), flags.turns)
     if not shutil.which("valkey-server"):
         return report.skip("eviction", "valkey-server is not on PATH")
-    for shards, policy in ((1, "allkeys-lru"), (16, "allkeys-lru"), (1, "allkeys-lfu")):
+    caches = [(1, "allkeys-lru"), (16, "allkeys-lru"), (1, "allkeys-lfu")]
+    for shards, policy in caches[:1] if flags.published else caches:
         compare_hits(report, shards, policy, int(100_000 * flags.scale))

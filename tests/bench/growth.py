@@ -5,6 +5,8 @@ row if it takes over three times the peer's CPU time, or if its time grows over 
 also shows the others. A key's letter gives its type (`v` is a string, `p` a HyperLogLog, `x` a stream, `j` a document),
 and words in braces vary. The times are those of both sizes. Kvrocks takes milliseconds for each command, and so gets
 only four in a turn.
+
+BENCHMARKS has a fixed choice of cases, which were among the slowest in a full run.
 """
 import argparse
 import functools
@@ -78,6 +80,8 @@ CASES = {
 # Valkey lacks these, they only run other commands, or their cost does not depend on a value.
 WITHOUT_CASE = {"cas", "eval", "evalsha", "eval_ro", "evalsha_ro", "fcall", "fcall_ro", "restore-asking", "spublish",
                 "ssubscribe", "sunsubscribe"}
+PUBLISHED = ("GET v", "GETEX v", "SET v", "BITOP", "COPY v", "PFMERGE", "MOVE h", "HPTTL", "COPY l", "SINTERCARD",
+             "ZLEXCOUNT", "XINFO GROUPS")  # the beginnings of cases
 FILL_STREAM = "for i = ARGV[1] + 1, ARGV[1] + 1000 do redis.call('xadd', KEYS[1], i .. '-0', 'field', i) end"
 
 
@@ -151,7 +155,8 @@ def measure(report: Report, flags: argparse.Namespace) -> None:
         if not shutil.which(program):
             return report.skip("growth", f"{program} is not on PATH")
     cases = [(key, " ".join(case.split())) for key, text in CASES.items() for case in text.split(";")]
-    times: dict[str, list[float]] = {case: [] for _, case in cases if flags.only in case}
+    times: dict[str, list[float]] = {case: [] for _, case in cases
+                                     if flags.only in case and (case.startswith(PUBLISHED) or not flags.published)}
     with Workspace() as space, Workspace() as json_space:
         with_valkey, with_kvrocks = start_pair(space, is_cached=True), documents.start_pair(json_space)[0]
         writes = check_commands(with_valkey[0], [case for _, case in cases])
@@ -168,7 +173,7 @@ def measure(report: Report, flags: argparse.Namespace) -> None:
         ratios = small / peer_small, large / peer_large
         is_within = max(ratios) <= MOST_RATIO and ratios[1] <= max(MOST_GROWTH * ratios[0], 1)
         within += is_within
-        if flags.only or not is_within:
+        if flags.only or flags.published or not is_within:
             unit = "x Kvrocks" if case.startswith("JSON.") else "x Valkey"
             report.add(Figure("growth", case, unit, max(ratios), MOST_RATIO, at_most=True, details={
                 "ours us": f"{small:.1f}, {large:.1f}", "theirs us": f"{peer_small:.1f}, {peer_large:.1f}"}))

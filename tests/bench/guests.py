@@ -56,6 +56,8 @@ def measure(report, flags):
             report.add(Figure("guests", f"{name}, {duration} s of faults", "virtual s/CPU s", rate, target))
         except Problem as problem:
             report.skip("guests", str(problem))
+    if flags.published:
+        return
     for what, scenario, duration, target, *settings in (
         ("idle redis-server", alone("redis-server"), 500, 500),
         ("three Redis, three Sentinels", built_in("redis-sentinel"), 40, 25, "partitions=0", "settle=0"),

@@ -138,6 +138,8 @@ def measure(report: Report, flags: argparse.Namespace) -> None:
     rows = [(load, interface) for interface in ("RESP2", "RESP3", "TLS", "Unix socket") for load in LOADS]
     rows += [(load, "script") for load in LOADS if load not in NOT_IN_SCRIPTS]
     rows += [(load, "S-expressions") for load in ("GET", "SET")]
+    if flags.published:  # the usual interface, and the two rows of the others that have been slowest
+        rows = [*((load, "RESP2") for load in LOADS), ("PUBLISH", "script"), ("GET", "S-expressions")]
     with Workspace() as space:
         pair = Pair(space)
         commands = list(data())

@@ -30,9 +30,6 @@ from common import MNEME, Cluster, Figure, Problem, Report, Workspace, ask, run
 from sharding import SLOTS, Prober, warm_cluster
 
 APPS = pathlib.Path(__file__).resolve().parents[1] / "apps"
-sys.path.append(str(APPS))
-from applications import Deployment  # noqa: E402
-from backlog import Backlog, Case  # noqa: E402
 
 SHARDS = 16
 CONTENDERS = 30
@@ -262,6 +259,11 @@ def spread_queue(report: Report, flags: argparse.Namespace, cluster: Cluster) ->
 
 
 def job_microseconds(flags: argparse.Namespace, cluster: Cluster, library: str, push: bool) -> float:
+    # Imported here, so that no published row depends on the tests of applications.
+    sys.path.append(str(APPS))
+    from applications import Deployment
+    from backlog import Backlog, Case
+
     # After a failure Deployment prints its log, which must not mix with the output of --json.
     with contextlib.redirect_stdout(sys.stderr), Deployment() as deployment:
         backlog = Backlog(Case(library.lower(), jobs=int(5000 * flags.scale)), cluster, deployment)
@@ -287,8 +289,10 @@ def contended_sidekiq(report: Report, flags: argparse.Namespace, cluster: Cluste
 
 
 def measure(report: Report, flags: argparse.Namespace) -> None:
-    for part in (compare, fight, backup, death, bullmq, spread_pipelines, spread_mset, spread_queue,
-                 contended_index, contended_counter, contended_bullmq, contended_sidekiq):
+    published = [compare, fight, backup, death, bullmq]
+    further = [spread_pipelines, spread_mset, spread_queue, contended_index, contended_counter, contended_bullmq,
+               contended_sidekiq]
+    for part in published if flags.published else published + further:
         if flags.only not in part.__name__:
             continue
         try:

@@ -4,6 +4,7 @@ The requests go through a follower. The nodes have 1,800 MiB each, the default o
 cores and one disk.
 """
 import argparse
+import itertools
 import re
 import time
 from collections.abc import Iterator
@@ -16,6 +17,7 @@ from values import CHANCE, digits
 
 BUDGET = "1800mb"  # the default on a machine of 4 GiB
 WORDS = 1_000_000
+PUBLISHED_REQUESTS = 2  # the first ones
 
 
 def requests(server: Server) -> Iterator[tuple[str, list[bytes]]]:
@@ -51,7 +53,7 @@ def longest_ping(server: Server, request: Future[None]) -> float:
     return longest
 
 
-def on_cluster(report: Report, title: str, shards: int) -> None:
+def on_cluster(report: Report, title: str, shards: int, count: int | None = None) -> None:
     with Workspace() as space:
         nodes = Cluster(space, shards, "--max-memory", BUDGET).nodes
         for node in nodes:
@@ -62,7 +64,7 @@ def on_cluster(report: Report, title: str, shards: int) -> None:
         least = min(range(3), key=lambda at: servers[at].call("INFO", "consensus").count(b"role=leader"))
         follower = Server(nodes[least].pid, nodes[least].port, connections=1)
         before = terms(servers)
-        for name, commands in requests(follower):
+        for name, commands in itertools.islice(requests(follower), count):
             begin = time.monotonic()
             with ThreadPoolExecutor(1 + len(servers)) as pool:
                 request = pool.submit(send, follower, commands)
@@ -75,7 +77,9 @@ def on_cluster(report: Report, title: str, shards: int) -> None:
                           {"peak MiB": peak}))
 
 
-def measure(report: Report, _: argparse.Namespace) -> None:
+def measure(report: Report, flags: argparse.Namespace) -> None:
     CHANCE.seed(0)
+    if flags.published:
+        return on_cluster(report, "1 shard", 1, PUBLISHED_REQUESTS)
     on_cluster(report, "1 shard", 1)
     on_cluster(report, "16 shards", 16)

@@ -7,8 +7,8 @@ All nodes share the cores of the machine, so their rates say little. Instead, a 
 busiest node takes for one command of the whole cluster with that of a single node. That is the most that a cluster with
 a core for each node can gain. Nodes that wait for a core gather larger batches, as they do at full load.
 
-Two equal processes differ by up to a sixth for as long as they live, so each row starts its nodes several times. The
-first two rows should be 1, so they show the error of the method.
+Two equal processes differ by up to a sixth for as long as they live, so each of `--turns` starts the nodes anew. The
+rows of *another single node* should be 1, so they show the error of the method.
 
 The simulated clusters run the production program under the same load, with two shards for each node. A node is busy for
 four costs, which are fitted to the measured rows and to a GET without pipelines (`tests/bench/capacity.py`). The row
@@ -52,6 +52,7 @@ ROWS = [
     Row(9, 18, False, {"set": 1.8, "get": 2.5}),
     Row(9, 18, True, {"set": 3, "get": 8}),
 ]
+PUBLISHED = ("3 nodes, 1 shard", "9 nodes, 18 shards", "9 nodes, 18 shards, slots")
 
 
 @dataclass
@@ -101,7 +102,7 @@ class Nodes(Cluster):
         return Turn(cpu * 1e6 / total, reactor * 1e6 / total, syncs / total, seconds / total)
 
 
-def take_turns(row: Row, start: int, turns: dict[str, tuple[list[Turn], list[Turn]]]) -> None:
+def take_turns(row: Row, start: int, scale: float, turns: dict[str, tuple[list[Turn], list[Turn]]]) -> None:
     """Starts both sides, and adds their turns: first those of the single node."""
     order = (0, 1) if start % 2 == 0 else (1, 0)
     with Workspace() as space:
@@ -115,14 +116,14 @@ def take_turns(row: Row, start: int, turns: dict[str, tuple[list[Turn], list[Tur
                 server.settle()
             for turn in range(TURNS_PER_START):
                 for side in order if turn % 2 == 0 else reversed(order):
-                    turns[test][side].append(sides[side][0].turn(test, sides[side][1], commands))
+                    turns[test][side].append(sides[side][0].turn(test, sides[side][1], int(commands * scale)))
 
 
 def compare(report: Report, flags: argparse.Namespace, row: Row) -> dict[capacity.Point, float]:
     """Returns the microseconds of a single node, or for several nodes how many times as much they carry."""
     turns: dict[str, tuple[list[Turn], list[Turn]]] = {test: ([], []) for test in COMMANDS}
     for start in range(flags.turns):
-        take_turns(row, start, turns)
+        take_turns(row, start, flags.scale, turns)
     measured = {}
     for test, sides in turns.items():
         times = Comparison(*([one.busiest_us for one in side] for side in sides))
@@ -150,9 +151,10 @@ def lone_get_us() -> float:
 
 def measure(report: Report, flags: argparse.Namespace) -> None:
     measured: dict[capacity.Point, float] = {}
-    for row in (row for row in ROWS if flags.only in row.name()):
-        measured |= compare(report, flags, row)
-    if flags.only or flags.quick:
+    for row in ROWS:
+        if flags.only in row.name() and (row.name() in PUBLISHED or not flags.published):
+            measured |= compare(report, flags, row)
+    if flags.only or flags.quick or flags.published:
         return
     # The machine's speed changes between the rows, so all times are scaled to that of the first.
     times = {point: value if point.nodes == 1 else measured[capacity.Point(1, 1, False, point.test)] / value

@@ -3,8 +3,8 @@
 One node has 50 connections. *Metrics* are histograms, the slow log and a scrape each second, switched on and off in
 alternate turns; the turns vary by more than the cost to be measured. `redis-benchmark` limits the rates of GET.
 
-The backup is a full one of 5 million keys, to the node's own disk. It raises the p99 because it competes with the node
-and the load generator for the cores. The rows *on idle cores* run it as `chrt --idle 0 mneme backup`.
+The backup is a full one of 5 million keys times `--scale`, to the node's own disk. It competes with the node and the
+load generator for the cores. The rows *on idle cores* run it as `chrt --idle 0 mneme backup`.
 """
 import itertools
 import os
@@ -17,7 +17,7 @@ import urllib.request
 from pathlib import Path
 
 from common import MNEME, Figure, Node, Problem, Workspace, ask, compare, free_ports, run, start_node
-from storage import KEYS, MIB, benchmark, pipe, write_load
+from storage import KEYS, KEYS_PER_MSET, MIB, benchmark, pipe, write_load
 
 HOT_KEYS = 100_000
 SET = ("SET", "key:__rand_int__", "v" * 100)
@@ -110,7 +110,7 @@ def p99_during(command, load):
 
 def backup(report, flags, space):
     """All backups are full ones, to the node's own disk."""
-    keys = int(KEYS * flags.scale)
+    keys = round(KEYS * flags.scale / KEYS_PER_MSET) * KEYS_PER_MSET
     port = start_node(space, "mneme").port
     scratch, folder = (os.path.join(space.path, name) for name in ("scratch", "backup"))
     write_load(scratch, keys)
@@ -131,9 +131,10 @@ def backup(report, flags, space):
         rates.append((size / MIB / seconds, size / MIB / seconds_to_write(scratch, size)))
     ours, disk = map(statistics.median, zip(*rates))
     report.add(Figure("operations", "backup", "x the disk", ours / disk, 0.5,
-                      details={"MiB": size / MIB, "MiB/s": ours, "disk's MiB/s": disk}))
+                      details={"keys": keys, "MiB": size / MIB, "MiB/s": ours, "disk's MiB/s": disk}))
     # Here the command competes with the node and the load generator for cores, unless it takes only idle ones.
-    for words, wrapper in itertools.product((GET, SET), ([], ["chrt", "--idle", "0"])):
+    wrappers = [[]] if flags.published else [[], ["chrt", "--idle", "0"]]
+    for words, wrapper in itertools.product((GET, SET), wrappers):
         def load():
             return benchmark(port, keys, 10_000, *words, pipeline=1)
         turns = []
@@ -152,7 +153,7 @@ def backup(report, flags, space):
 
 
 def measure(report, flags):
-    for part in (tls, metrics, backup):
+    for part in (tls, backup) if flags.published else (tls, metrics, backup):
         if flags.only.lower() in part.__name__:
             with Workspace() as space:
                 part(report, flags, space)

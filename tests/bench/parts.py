@@ -2,90 +2,61 @@
 
 A part is a module with a function measure(report, flags). The module's docstring is the part's method: what a row
 measures, and with which set-up. script/bench --show prints it above the rows, so it states no result.
+
+A part with a Size is published: --write runs it at that size and with `flags.published`, for which the module may
+leave rows out. Together the published parts must take at most 30 minutes on two slow cores, so a new row needs the
+time of another. The other parts are tools for profiling, and only print their rows.
 """
+import importlib
 from types import ModuleType
 from typing import NamedTuple
 
-import checker
-import cluster
-import cold
-import compose_stack
-import costly
-import counts
-import data_types
-import documents
-import echo
-import eviction
-import frequent_backups
-import growth
-import flaky
-import guests
-import hashmap
-import interfaces
-import leftovers
-import loans
-import long_requests
-import moving
-import nodes
-import operations
-import queues
-import real_disks
-import repairs
-import resharding
-import scale
-import sharding
-import sick
-import simulator
-import single
-import storage
-import threads
-import three_nodes
-import tools
-import values
-import vectors
+
+class Size(NamedTuple):
+    turns: int
+    scale: float
 
 
 class Part(NamedTuple):
     title: str
-    module: ModuleType
+    module_name: str
+    published: Size | None = None
+
+    def module(self) -> ModuleType:
+        """Imports the module only now, so that a broken part does not stop the others."""
+        return importlib.import_module(self.module_name)
 
 
 PARTS = {
-    "real": Part("Three nodes beside Valkey, on slow disks", real_disks),
-    "three": Part("Three nodes beside Valkey, on a fast disk", three_nodes),
-    "queues": Part("BullMQ on three nodes", queues),
-    "counts": Part("The steps of a request", counts),
-    "cluster": Part("Three nodes against etcd", cluster),
-    "sharding": Part("Changing shards", sharding),
-    "loans": Part("Transactions over shards", loans),
-    "nodes": Part("More nodes", nodes),
-    "threads": Part("More cores", threads),
-    "single": Part("One node against Redis", single),
-    "storage": Part("Storage beside Valkey and Kvrocks", storage),
-    "types": Part("Data types, scripts and BullMQ", data_types),
-    "leftovers": Part("After loads and deletions", leftovers),
-    "values": Part("Large values", values),
-    "documents": Part("Documents and queries beside Kvrocks", documents),
-    "vectors": Part("Nearest vectors", vectors),
-    "growth": Part("Commands that cost more than in a peer", growth),
-    "interfaces": Part("Each interface of a node", interfaces),
-    "tools": Part("Each tool", tools),
-    "cold": Part("Large values on disk", cold),
-    "long": Part("The longest requests", long_requests),
-    "costly": Part("Costly requests", costly),
-    "sick": Part("Sick nodes", sick),
-    "repair": Part("Repairs under load", repairs),
-    "operations": Part("TLS, metrics and backups", operations),
-    "undo": Part("Frequent backups", frequent_backups),
-    "moving": Part("Moving in and out", moving),
-    "reshard": Part("Resharding", resharding),
-    "eviction": Part("Eviction", eviction),
-    "hashmap": Part("Against a hash map", hashmap),
-    "sim": Part("The simulator", simulator),
-    "checker": Part("The linearizability checker", checker),
-    "guests": Part("Unchanged programs", guests),
-    "flaky": Part("Flaky tests", flaky),
-    "stack": Part("A Compose file", compose_stack),
-    "echo": Part("The runtime against Asio", echo),
-    "scale": Part("Large clusters, simulated", scale),
+    "real": Part("Three nodes beside Valkey, on slow disks", "real_disks", Size(3, 0.5)),
+    "three": Part("Three nodes beside Valkey, on a fast disk", "three_nodes", Size(3, 0.5)),
+    "queues": Part("BullMQ on three nodes", "queues", Size(3, 0.3)),
+    "cluster": Part("Three nodes against etcd", "cluster", Size(3, 0.25)),
+    "sharding": Part("Failovers, and changing shards", "sharding", Size(5, 1)),
+    "loans": Part("Transactions over shards", "loans", Size(3, 0.3)),
+    "nodes": Part("More nodes", "nodes", Size(1, 0.5)),
+    "single": Part("One node against Redis", "single", Size(3, 0.2)),
+    "storage": Part("Storage beside Valkey and Kvrocks", "storage", Size(3, 0.6)),
+    "types": Part("Data types and scripts", "data_types", Size(3, 0.2)),
+    "interfaces": Part("Each interface of a node", "interfaces", Size(3, 1)),
+    "values": Part("Large values", "values", Size(1, 1)),
+    "growth": Part("Commands that cost more than in a peer", "growth", Size(1, 1)),
+    "long": Part("The longest requests", "long_requests", Size(1, 1)),
+    "documents": Part("Documents and queries beside Kvrocks", "documents", Size(3, 0.1)),
+    "vectors": Part("Nearest vectors", "vectors", Size(3, 0.1)),
+    "repair": Part("Repairs under load", "repairs", Size(1, 0.1)),
+    "operations": Part("TLS, metrics and backups", "operations", Size(3, 0.2)),
+    "eviction": Part("Eviction", "eviction", Size(3, 0.3)),
+    "sim": Part("The simulator", "simulator", Size(1, 0.5)),
+    "checker": Part("The linearizability checker", "checker", Size(1, 1)),
+    "guests": Part("Unchanged programs", "guests", Size(1, 1)),
+    "flaky": Part("Flaky tests", "flaky", Size(3, 1)),
+
+    "counts": Part("The steps of a request", "counts"),
+    "threads": Part("More cores", "threads"),
+    "leftovers": Part("After loads and deletions", "leftovers"),
+    "reshard": Part("Resharding", "resharding"),
+    "tools": Part("Each tool", "tools"),
+    "stack": Part("A Compose file", "compose_stack"),
 }
+PUBLISHED = [name for name, part in PARTS.items() if part.published]

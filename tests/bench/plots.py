@@ -11,6 +11,7 @@ Plot = dict[str, Any]  # see draw.py
 
 # The lines of the overview: for each label a part, the names of its rows, and their unit.
 OVERVIEW = {
+    "3 nodes, syncs of 2 ms / Valkey with 2 replicas": ("real", ".*, 2 ms.*", "x always"),
     "3 nodes, 1 shard / Valkey with 2 replicas": ("three", "(?!median).*, 1 shard", "x Valkey"),
     "3 nodes, 16 shards / Valkey with 2 replicas": ("three", "(?!median).*, 16 shards", "x Valkey"),
     "3 nodes, 1 shard / etcd": ("cluster", ".*", "x etcd"),
@@ -19,6 +20,15 @@ OVERVIEW = {
     "1 node, other types and scripts / Valkey": ("types", ".* 50.*", "x valkey"),
     "1 node, more data than memory / Kvrocks": ("storage", "small: (bulk|GET|SET).*", "x kvrocks"),
 }
+# By the keys of growth.py.
+TYPES = {"v": "string", "p": "HyperLogLog", "h": "hash", "t": "hash with deadlines", "l": "list", "s": "set",
+         "z": "sorted set", "lex": "sorted set", "x": "stream"}
+
+
+def label_of(case: str) -> str:
+    """Turns a case of growth.py, such as "COPY l d REPLACE", into "COPY, list"."""
+    key = next(word for word in case.split() if word in TYPES)
+    return f"{case.split()[0]}, {TYPES[key]}"
 
 
 def plots(sections: tables.Sections) -> dict[str, Plot]:
@@ -31,25 +41,17 @@ def plots(sections: tables.Sections) -> dict[str, Plot]:
     def three(quantity: str) -> dict[str, Points]:
         return {shards: points("three", f"(?!median)(.*), {shards}", quantity) for shards in ("1 shard", "16 shards")}
 
-    def growth(test: str, knows_slots: bool) -> dict[str, Points]:
-        measured = rf"{test}, (\d+) nodes, \d+ shards{', slots' * knows_slots}"
-        simulated = rf"simulated: (\d+) nodes, {test}, {'slots' if knows_slots else 'plain'}"
-        return {"measured": points("nodes", measured, "x one node"),
-                "simulated": points("nodes", simulated, "x one node")}
-
     overview = [(label, value) for label, source in OVERVIEW.items() for _, value in points(*source)]
-    values = sorted(points("values", ".+", "x Valkey"), key=lambda point: point[1])
+    slowest = [(label_of(case), ratio) for case, ratio in points("growth", ".+", "x Valkey")]
+    commands = sorted([*points("values", ".+", "x Valkey"), *slowest], key=lambda point: point[1])
     return {
-        "overview.svg": {"kind": "ratios", "axis": "Mneme's rate divided by the other's: above 1, Mneme is faster",
+        "overview.svg": {"axis": "Mneme's rate divided by the other's: above 1, Mneme is faster",
                          "panels": {"Each mark is one load": {"": overview}}},
-        "three.svg": {"kind": "ratios", "axis": "Mneme's rate divided by Valkey's: above 1, Mneme is faster",
+        "three.svg": {"axis": "Mneme's rate divided by Valkey's: above 1, Mneme is faster",
                       "panels": {"Valkey waits for no replica": three("x Valkey"),
                                  "Valkey's writers use WAITAOF": three("x WAITAOF")}},
-        "values.svg": {"kind": "ratios", "axis": "Mneme's CPU time divided by Valkey's: above 1, Mneme is slower",
-                       "panels": {"Commands on cached values": {"": values}}},
-        "nodes.svg": {"kind": "growth", "axis": "possible load, times that of one node",
-                      "lines": {f"{test}, {'cluster' if slots else 'plain'} client": growth(test, slots)
-                                for slots in (True, False) for test in ("GET", "SET")}},
+        "values.svg": {"axis": "Mneme's CPU time divided by Valkey's: above 1, Mneme is slower",
+                       "panels": {"Commands on large cached values": {"": commands}}},
     }
 
 

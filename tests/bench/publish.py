@@ -1,7 +1,7 @@
-"""Writes figures.json, BENCHMARKS.md and the plots in docs/reference, all from the same rows.
+"""Writes figures.json, BENCHMARKS.md and the plots in docs/reference, and the README's figures, all from the same rows.
 
-script/bench --write calls renew() after each part. After a change of benchmarks.md.in or of a plot, this writes the
-files again from the rows that they have, and measures nothing:
+script/bench --write calls write() at its end. After a change of benchmarks.md.in or of a plot, this writes the files
+again from the rows that they have, and measures nothing:
 
     python3 tests/bench/publish.py
 """
@@ -16,10 +16,11 @@ import tables
 from common import ROOT, Problem
 
 FOLDER = Path(ROOT, "docs/reference")
+README = Path(ROOT, "README.md")
 PYTHON = "/usr/bin/python3"  # Debian's, which sees Debian's matplotlib
 
 
-def read() -> dict[str, tables.Section]:
+def read() -> tables.Figures:
     return tables.from_json((FOLDER / "figures.json").read_text())
 
 
@@ -32,16 +33,21 @@ def draw(chosen: dict[str, plots.Plot]) -> None:
         raise Problem(f"cannot draw the plots; script/bootstrap bench installs matplotlib: {done.stderr[-500:]}")
 
 
-def renew(measured: tables.Sections) -> None:
-    """Replaces the rows of these parts, and keeps the others. The rows are saved first, because they took longest."""
-    sections = {**read(), **measured}
-    (FOLDER / "figures.json").write_text(tables.to_json(sections))
-    (FOLDER / "BENCHMARKS.md").write_text(summary.page(sections))
-    draw(plots.plots(sections))
+def check() -> None:
+    """Raises Problem if write() would fail with any rows."""
+    summary.readme(README.read_text(), {})
+    draw({})
+
+
+def write(figures: tables.Figures) -> None:
+    (FOLDER / "figures.json").write_text(tables.to_json(figures))
+    (FOLDER / "BENCHMARKS.md").write_text(summary.page(figures))
+    draw(plots.plots(figures.sections))
+    README.write_text(summary.readme(README.read_text(), figures.sections))
 
 
 if __name__ == "__main__":
     try:
-        renew({})
+        write(read())
     except (Problem, OSError) as problem:
         sys.exit(f"publish.py: {problem}")

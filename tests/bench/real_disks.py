@@ -9,6 +9,7 @@ promise. With *everysec*, which most people run, a crash loses the last second o
 
 For *reads* and *writes*, 16 connections send `GET`s of 1 kB while 16 others send `SET`s of 100 bytes. The other loads
 have 32 connections, as in the part `three`. Latencies are those of Mneme, always, WAITAOF and everysec, in that order.
+*turns* is the range of the ratio to always.
 """
 import argparse
 import json
@@ -17,8 +18,8 @@ import shutil
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from common import BUILD, MNEME, Figure, Node, Report, Workspace, ask, free_ports, make_leader, run, wait_for
-from three_nodes import GENERATOR, Servers, start_valkey
+from common import BUILD, MNEME, Figure, Node, Report, Workspace, ask, free_ports, make_leader, run, span, wait_for
+from three_nodes import GENERATOR, Servers, start_valkey, turn_seconds
 
 TOOLS = os.path.join(BUILD, "tests", "bench")
 MIXED = {"reads": "GET of 1 kB", "writes": "SET of 100 bytes"}
@@ -88,7 +89,7 @@ def figure(name: str, place: Place, turns: Sequence[Sequence[Result]]) -> Figure
     ratios = [rate(one[0]) / rate(one[1]) for one in turns]
     details = {"x always": ours / always, "x WAITAOF": ours / waiting, "x everysec": ours / everysec, "ours/s": ours,
                **{f"{part} ms": "/".join(f"{one[f'{part}_ms']:.2f}" for one in medians) for part in ("p50", "p99")},
-               "turns": f"{min(ratios):.2f}..{max(ratios):.2f}"}
+               "turns": span(ratios)}
     unit, target = ("x always", TARGETS[name]) if name in MIXED else ("x WAITAOF", TARGET_BESIDE_WAITAOF)
     value = ours / (always if name in MIXED else waiting)
     return Figure("real", f"{name}, {place}", unit, value, target if place == USUAL else None, details=details)
@@ -109,7 +110,8 @@ def measure_place(report: Report, flags: argparse.Namespace, place: Place) -> No
                 servers.prepare(loads[0])
                 turn(servers, "always", loads, 0.3)
             sides = [(nodes, ""), *((valkey, peer) for peer in PEERS)]
-            turns = [[turn(servers, peer, loads, flags.scale) for servers, peer in sides] for _ in range(flags.turns)]
+            seconds = turn_seconds(loads[0], flags)
+            turns = [[turn(servers, peer, loads, seconds) for servers, peer in sides] for _ in range(flags.turns)]
             for at, name in enumerate(mix):
                 report.add(figure(name, place, [[results[at] for results in one] for one in turns]))
 

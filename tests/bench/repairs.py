@@ -1,10 +1,10 @@
 """Measures how a cluster gets a replica back while clients write, and what a distant follower costs a cache.
 
-Three nodes with one shard hold 5 GB in values of 10 kB that do not compress. Eight clients overwrite them, together
-20 MB a second if they can. One follower is killed, an empty node joins, and `mneme cluster replace` runs. Beside it, a
-Valkey primary that syncs every write and has one replica gets a second one; that time ends when the new replica has
-loaded its copy. The bytes are what the leader sends for the new replica. Valkey sends the writes of the meantime
-afterwards, so its time and bytes lack them.
+Three nodes with one shard hold 5 GB times `--scale`, in values of 10 kB that do not compress. Eight clients overwrite
+them, together 20 MB a second if they can. One follower is killed, an empty node joins, and `mneme cluster replace`
+runs. Beside it, a Valkey primary that syncs every write and has one replica gets a second one; that time ends when the
+new replica has loaded its copy. The bytes are what the leader sends for the new replica. Valkey sends the writes of the
+meantime afterwards, so its time and bytes lack them.
 
 The cache is full and gets new keys from 50 clients. A proxy delays all that is sent to one follower.
 """
@@ -25,6 +25,7 @@ from common import make_leader, wait_for
 VALUE_BYTES = 10_000
 CLIENTS = 8
 WRITES_PER_SECOND = 2_000
+SECONDS_BEFORE = 3  # of writes without a repair, for the usual rate
 NOISE = random.randbytes(1 << 24)
 
 
@@ -81,7 +82,7 @@ def replace_node(keys):
             node.command += ["--admin", f"127.0.0.1:{port}"]
         leader = cluster.start().leader()
         fill(leader.port, keys)
-        before = beside_writes(leader.port, keys, lambda: time.sleep(10))
+        before = beside_writes(leader.port, keys, lambda: time.sleep(SECONDS_BEFORE))
         leader = cluster.leader()
         lost = next(node for node in cluster.nodes if node is not leader)
         lost.kill()
@@ -89,7 +90,8 @@ def replace_node(keys):
         Node(MNEME, "new", 4, space=space, join=leader.address, flags=["--max-memory", "2gb", "--no-balance"]).started()
         replace = [MNEME, "cluster", "replace", f"n{lost.id}", "--node", leader.address]
         during = beside_writes(leader.port, keys, lambda: run(replace, 600))
-        pages = [urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics").read().decode()
+        browser = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        pages = [browser.open(f"http://127.0.0.1:{port}/metrics").read().decode()
                  for node, port in zip(cluster.nodes, admin_ports) if node is not lost]
         return before, during, sum(field(page, "mneme_catch_up_sent_bytes_total") for page in pages)
 
@@ -118,7 +120,7 @@ def add_valkey_replica(keys):
         wait_for(space, primary)
         add(1)
         fill(primary, keys)
-        before, sent_before = beside_writes(primary, keys, lambda: time.sleep(10)), sent()
+        before, sent_before = beside_writes(primary, keys, lambda: time.sleep(SECONDS_BEFORE)), sent()
         during = beside_writes(primary, keys, lambda: add(2))
         return before, during, sent() - sent_before - len(during[1]) * VALUE_BYTES  # less those for the first replica
 
@@ -132,6 +134,7 @@ def replacement(report, flags):
                      "bytes": sent / ((keys + len(latencies)) * VALUE_BYTES),
                      "rate": len(latencies) / seconds / (len(usual) / usual_seconds)})
     ours, theirs = rows
+    report.add(Figure("repair", "replace a node: data", "MB", keys * VALUE_BYTES // 10**6))
     for name, unit in (("time", "s"), ("p99 of writes", "ms")):
         report.add(Figure("repair", f"replace a node: {name}", "x valkey", ours[unit] / theirs[unit],
                           details={f"ours {unit}": ours[unit], f"theirs {unit}": theirs[unit]}))
@@ -199,7 +202,7 @@ def distant_follower(report, flags):
 
 
 def measure(report: Report, flags: argparse.Namespace) -> None:
-    if flags.only in "full cache":
+    if flags.only in "full cache" and not flags.published:
         distant_follower(report, flags)
     if not shutil.which("valkey-server"):
         report.skip("repair", "valkey-server is not on PATH")

@@ -1,5 +1,5 @@
 // Measures a large cluster in one simulated world: the CPU time, memory and virtual time that it needs to start, to
-// grow and to lose a rack, under load. `script/bench --show scale` prints results.
+// grow and to lose a rack, under load. script/scale builds and runs it.
 //
 //   usage: bench_scale NODES SHARDS [NAME=VALUE...]    progress on stderr, one line of JSON on stdout
 //

@@ -1,17 +1,19 @@
 """Measures the cost of changing shards: splits, moves, failovers, forwarding and many shards, on three nodes.
 
 A prober writes one key repeatedly on its own connection, while the key's shard splits, moves or loses its leader. The
-figure is the longest time between two acknowledgements, as the median of the turns.
+figure is the longest time between two acknowledgements, as the median of the turns. A *frozen* leader gets SIGSTOP, so
+the others notice only its silence.
 """
 import binascii
 import json
 import os
+import signal
 import socket
 import statistics
 import threading
 import time
 
-from common import MNEME, Cluster, Figure, Node, Problem, Workspace, ask, run
+from common import MNEME, Cluster, Figure, Node, Problem, Workspace, ask, run, span
 
 RECORDS = 1_000_000
 SLOTS = 16384
@@ -139,29 +141,36 @@ def moves(report, flags):
 
 
 def failovers(report, flags):
-    """Measures the time from the kill of the leader to the next acknowledged write, with default timeouts."""
-    times = []
+    """Measures the time from the failure of the leader to the next acknowledged write, with default timeouts."""
     with Workspace() as space:
         cluster = warm_cluster(space, 1)
-        for _ in range(2 * flags.turns + 1):
-            victim = cluster.leader()
-            others = [p for p in cluster.ports if p != victim.port]
-            prober = Prober(others, "probe")
-            time.sleep(1.5)
-            begin = time.monotonic()
-            victim.kill()
-            time.sleep(4)
-            prober.stop()
-            after = [t for t in prober.times if t > begin + 0.02]
-            if not after:
-                raise Problem("no write was acknowledged within 4 s after the leader was killed")
-            times.append(max(b - a for a, b in zip(prober.times, prober.times[1:]) if b > begin))
-            victim.start()
-            space.wait_until("three nodes", lambda: all(n["answers"] for n in cluster.operate(
-                "status", port=others[0])["nodes"]))
-            time.sleep(1)
-    report.add(Figure("sharding", "leader killed to first write", "s", statistics.median(times), 1.0, at_most=True,
-                      details={"all s": "/".join(f"{t:.2f}" for t in sorted(times))}))
+        for how, target in (("killed", 1.0), ("frozen", None)):
+            times = [failover(space, cluster, how) for _ in range(flags.turns)]
+            report.add(Figure("sharding", f"leader {how} to first write", "s", statistics.median(times), target,
+                              at_most=True, details={"turns": span(times)}))
+
+
+def failover(space, cluster, how):
+    victim = cluster.leader()
+    others = [p for p in cluster.ports if p != victim.port]
+    prober = Prober(others, "probe")
+    time.sleep(0.5)
+    space.wait_until("the prober", lambda: prober.times)
+    begin = time.monotonic()
+    if how == "killed":
+        victim.kill()
+    else:
+        victim.process.send_signal(signal.SIGSTOP)
+    space.wait_until("a new leader", lambda: prober.times[-1] > begin + 0.3)  # later than replies that were under way
+    prober.stop()
+    seconds = prober.longest_gap(begin, time.monotonic()) / 1000
+    if victim.alive():
+        victim.kill()
+    victim.start()
+    space.wait_until("three nodes", lambda: all(n["answers"] for n in cluster.operate(
+        "status", port=others[0])["nodes"]))
+    time.sleep(1)
+    return seconds
 
 
 def forwarding(report, flags):
@@ -201,7 +210,7 @@ def many_shards(report, flags):
 
 
 def measure(report, flags):
-    for part in (splits, moves, failovers, forwarding, many_shards):
+    for part in (failovers,) if flags.published else (splits, moves, failovers, forwarding, many_shards):
         if flags.only in part.__name__:
             try:
                 part(report, flags)

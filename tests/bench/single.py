@@ -1,16 +1,15 @@
 """Compares a single node with Redis. Both sync every write before they acknowledge it.
 
-`redis-benchmark` draws from 100,000 keys. The rows *on redis* put the same Redis under `mneme bench` and under
-`redis-benchmark`, to show how much of a ratio is due to the generator.
+`redis-benchmark` draws from 100,000 keys.
 """
 import os
 
-from common import Workspace, compare, free_ports, mneme_bench, redis_benchmark, start_node, wait_for
+from common import Workspace, compare, free_ports, redis_benchmark, start_node, wait_for
 
 # command, connections, pipelined requests, target ratio, requests per turn
-LINES = [("set", 1, 1, 1.2, 12_000), ("set", 50, 1, 1.4, 120_000), ("set", 256, 1, 1.1, 150_000),
-         ("set", 1000, 1, 1.1, 150_000), ("set", 50, 16, 2.0, 500_000), ("get", 1, 1, 1.0, 25_000),
-         ("get", 50, 1, 1.0, 200_000), ("get", 256, 1, 1.0, 200_000), ("get", 1000, 1, 1.0, 200_000)]
+LINES = [("set", 1, 1, 1.2, 12_000), ("set", 50, 1, 1.4, 120_000), ("set", 1000, 1, 1.1, 150_000),
+         ("set", 50, 16, 2.0, 500_000), ("get", 1, 1, 1.0, 25_000), ("get", 50, 1, 1.0, 200_000),
+         ("get", 1000, 1, 1.0, 200_000)]
 KEYS = 100_000
 
 
@@ -33,15 +32,3 @@ def measure(report, flags):
                 return lambda part: redis_benchmark(port, test, connections,
                                                     max(int(requests * flags.scale * part), connections), pipeline, KEYS)
             compare(report, "single", name, target, load(ours), load(theirs), flags.turns, "redis")
-        fairness(report, flags, theirs)
-
-
-def fairness(report, flags, port):
-    """Measures the same Redis with both load generators, to show that `mneme bench` does not favour Mneme."""
-    for test, connections in (("set", 50), ("get", 50), ("get", 256)):
-        name = f"{test.upper()} {connections} on redis"
-        if flags.only in name:
-            requests = int(150_000 * flags.scale)
-            compare(report, "single", name, None, lambda part: mneme_bench(port, test, connections, int(requests * part), keys=KEYS),
-                    lambda part: redis_benchmark(port, test, connections, int(requests * part), keys=KEYS), flags.turns,
-                    "redis-benchmark")

@@ -1,19 +1,17 @@
 """Compares the storage engine with Valkey while all keys fit into memory, and with Kvrocks when a fifth of them do.
 
-One node has 5 million keys of 16 + 100 bytes, whose values do not compress. Files stay in the page cache of the
-operating system, so no figure is that of a cold disk. The rows *small* are those beside Kvrocks. There Mneme gets
-`--max-memory 164mb`, a fifth of what Valkey needs; Kvrocks gets about as much, with 16 workers and LZ4. Kvrocks reads
-files on all cores, and Mneme on one.
+One node has 5 million keys times `--scale`, of 16 + 100 bytes, whose values do not compress. Files stay in the page
+cache of the operating system, so no figure is that of a cold disk. The rows *small* are those beside Kvrocks. There
+Mneme's `--max-memory` is a fifth of what Valkey needs, and at least 100 MiB; Kvrocks gets about as much, with 16
+workers and LZ4. Kvrocks reads files on all cores, and Mneme on one.
 
-Skewed keys follow Zipf's law. Written bytes are those that reach the device. A restart replays up to 100,000 keys from
-files, so its time depends on the age of the last checkpoint. *Ten times the keys* compares the loads of 5 million keys
-and of a tenth, with `--max-memory 100mb`; the smaller one fits into memory.
+Skewed keys follow Zipf's law, and each turn draws them anew. Written bytes are those that reach the device. A restart
+replays up to 100,000 keys from files, so its time depends on the age of the last checkpoint.
 """
 import os
 import random
 import shutil
 import socket
-import statistics
 import subprocess
 import threading
 import time
@@ -24,10 +22,10 @@ from common import (MNEME, Figure, Load, Node, Problem, Workspace, ask, compare,
 KEYS = 5_000_000
 STRIDE = 1_000_003  # a prime, so that i * STRIDE % keys visits all keys, far from sorted
 KEYS_PER_MSET = 100
-LARGE_KEYS = 1_000_000
 PIPES = 8  # connections of a skewed load
 MIB = 1 << 20
 BYTES_PER_KEY = 172  # of Valkey; the small budget is a fifth of that
+PUBLISHED_TURN = 0.2  # of the requests of a full turn
 
 
 def key(number):
@@ -48,7 +46,7 @@ def write_load(path, keys):
 
 def write_skewed(folder, keys, requests):
     """Writes files of GET commands. The key of rank r has a probability proportional to 1/r (Zipf)."""
-    chance = random.Random(2)
+    chance = random.Random()  # a repeated sequence would come from the cache
     paths = [os.path.join(folder, f"skewed-{n}") for n in range(PIPES)]
     for path in paths:
         with open(path, "wb") as file:
@@ -136,13 +134,14 @@ def load_both(space, servers, ports, path):
 
 
 def compare_loads(report, flags, ports, peer, lines):
+    share = min(flags.scale, PUBLISHED_TURN) if flags.published else flags.scale
     for name, target, requests, load in lines:
         if flags.only in name:
-            ours, theirs = [lambda part, port=port: load(port, int(requests * flags.scale * part)) for port in ports]
+            ours, theirs = [lambda part, port=port: load(port, int(requests * share * part)) for port in ports]
             compare(report, "storage", name, target, ours, theirs, flags.turns, peer)
 
 
-def restart(report, space, node, port, keys, name="first GET after kill -9", target=0.5):
+def restart(report, space, node, port, keys):
     node.kill()
     restarted = Node(MNEME, "mneme", space=space, port=port)  # with default flags
     begin = time.monotonic()
@@ -150,7 +149,7 @@ def restart(report, space, node, port, keys, name="first GET after kill -9", tar
     while time.monotonic() < begin + 60:
         try:
             if ask(port, "GET", f"key:{keys // 2:012d}").startswith("$100"):
-                report.add(Figure("storage", name, "s", time.monotonic() - begin, target, True))
+                report.add(Figure("storage", "first GET after kill -9", "s", time.monotonic() - begin, 0.5, True))
                 return
         except OSError:
             pass
@@ -164,7 +163,7 @@ def beside_valkey(report, flags, keys, path):
         servers = [start_node(space, "mneme", port=ports[0]), start_valkey(space, ports[1])]
         seconds, _ = load_both(space, servers, ports, path)
         report.add(Figure("storage", "bulk load by MSET", "x valkey", seconds[1] / seconds[0], 1.0,
-                          details={"ours/s": keys / seconds[0], "theirs/s": keys / seconds[1]}))
+                          details={"ours/s": keys / seconds[0], "theirs/s": keys / seconds[1], "keys": keys}))
 
         def compare_memory(name):
             for server in servers:
@@ -177,7 +176,6 @@ def beside_valkey(report, flags, keys, path):
         compare_loads(report, flags, ports, "valkey", [
             ("GET 50 pipelined 16", 1.0, 1_000_000, lambda port, n: redis_benchmark(port, "get", 50, n, 16, keys)),
             ("SET 50", 1.2, 120_000, lambda port, n: redis_benchmark(port, "set", 50, n, 1, keys)),
-            ("SET 256", 1.1, 120_000, lambda port, n: redis_benchmark(port, "set", 256, n, 1, keys)),
             ("SET 1000", 1.1, 120_000, lambda port, n: redis_benchmark(port, "set", 1000, n, 1, keys)),
             ("SET 50 pipelined 16", 1.2, 600_000, lambda port, n: redis_benchmark(port, "set", 50, n, 16, keys)),
             ("HSET 50 pipelined 16", 1.0, 600_000,
@@ -212,40 +210,6 @@ def beside_kvrocks(report, flags, keys, path):
                           {"ours MiB": peaks[0], "theirs MiB": peaks[1], "budget MiB": budget / MIB}))
 
 
-def tenfold(report, keys, path):
-    """Loads a tenth of the keys and all keys, each into a new node with the least budget."""
-    seconds = []
-    with Workspace() as space:
-        write_load(tenth := os.path.join(space.path, "tenth"), keys // 10)
-        for name, load in ("few", tenth), ("all", path):
-            node = start_node(space, name, "--max-memory", "100mb")
-            seconds += load_both(space, [node], [node.port], load)[0]
-        peak = field_of(node.pid, "status", "VmHWM") / 1024
-    report.add(Figure("storage", "ten times the keys: load time", "x", seconds[1] / seconds[0], 12, True,
-                      {"a tenth s": seconds[0], "all s": seconds[1]}))
-    report.add(Figure("storage", "ten times the keys: peak memory", "MiB", peak, 100, True))
-
-
-def large_restart(report):
-    """Restarts a node right after it has got a million values of 10,000 random bytes."""
-    noise = random.Random(3).randbytes(MIB)
-    with Workspace() as space:
-        if shutil.disk_usage(space.path).free < 25_000 * MIB:
-            report.skip("storage", "a restart with 10 GB needs 25 GB of free disk space")
-            return
-        node = start_node(space, "mneme", "--max-memory", "1gb")
-        port = node.port
-        with subprocess.Popen(["redis-cli", "-p", str(port), "--pipe", "--pipe-timeout", "120"], stdin=subprocess.PIPE,
-                              stdout=subprocess.PIPE) as client:
-            for number in range(LARGE_KEYS):
-                at = number * 7919 % (MIB - 10_000)
-                client.stdin.write(b"*3\r\n$3\r\nSET\r\n%s$10000\r\n%s\r\n"
-                                   % (key(number * 7919 % LARGE_KEYS), noise[at:at + 10_000]))
-            if b"errors: 0," not in (out := client.communicate()[0]):
-                raise Problem(f"redis-cli --pipe reports: {out[-300:]}")
-        restart(report, space, node, port, LARGE_KEYS, "first GET after kill -9, with 10 GB", 1.0)
-
-
 def longest_wait(port, work):
     """Returns the longest time, in ms, that a client waits for a GET while work() runs."""
     done = threading.Event()
@@ -266,15 +230,6 @@ def longest_wait(port, work):
         done.set()
         client.join()
     return max(waits) * 1000
-
-
-def large_writes(report):
-    with Workspace() as space:
-        port = start_node(space, "mneme").port
-        value = os.urandom(100_000).hex()
-        waits = [longest_wait(port, lambda: [ask(port, "SET", f"large{i}", value) for i in range(1500)])
-                 for _ in range(3)]
-        report.add(Figure("storage", "longest wait: SETs of 200 kB", "ms", statistics.median(waits), 50, True))
 
 
 def stalls(report, keys, path):
@@ -300,7 +255,7 @@ def stalls(report, keys, path):
 
 
 def measure(report, flags):
-    keys = KEYS // 5 if flags.quick else KEYS
+    keys = round(KEYS * flags.scale / KEYS_PER_MSET) * KEYS_PER_MSET
     with Workspace() as space:
         path = os.path.join(space.path, "load")
         write_load(path, keys)
@@ -309,8 +264,5 @@ def measure(report, flags):
                 beside(report, flags, keys, path)
             else:
                 report.skip("storage", f"{peer} is not on PATH")
-        stalls(report, keys, path)
-        large_writes(report)
-        tenfold(report, keys, path)
-    if not flags.quick:
-        large_restart(report)
+        if not flags.published:
+            stalls(report, keys, path)

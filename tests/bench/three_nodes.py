@@ -9,8 +9,8 @@ which is nearer to Mneme's promise.
 With 16 shards, the leaders have already followed these clients. CPU time is that of all three servers for one request.
 Pairs of figures are Mneme's and Valkey's, and *turns* is the range of the ratio.
 
-The generator needs most of a core for Valkey's `GET` of 1 kB, so those two ratios may be too high. A turn lasts a
-second, so the rate of large `SET`s is that of a burst. Their CPU time includes the flush that follows.
+The generator needs most of a core for Valkey's `GET` of 1 kB, so those two ratios may be too high. A turn of large
+`SET`s lasts a second, so their rate is that of a burst. Their CPU time includes the flush that follows.
 """
 import argparse
 import json
@@ -21,13 +21,22 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
-from common import BUILD, Cluster, Figure, Report, Workspace, ask, cpu_seconds_of, free_ports, run, wait_for
+from common import BUILD, Cluster, Figure, Report, Workspace, ask, cpu_seconds_of, free_ports, run, span, wait_for
 from cpu_load import REST
 
 GENERATOR = os.path.join(BUILD, "tests", "bench", "bench_requests")
 TARGETS = {1: (1.0, 0.7), 16: (0.7, 0.2)}  # by the number of shards: for the median, and for each load
 HIGHER_TARGETS = {"SET of 50 kB": 0.8, "SET of 500 kB": 0.8, "LPUSH, BLMOVE, LREM in one pipeline": 0.9,
                   "script with JSON": 0.9, "MSET of 20 keys": 0.9}  # with one shard
+
+
+def writes_large_values(load: str) -> bool:
+    return load.startswith("SET of") and load.endswith("0 kB")
+
+
+def turn_seconds(load: str, flags: argparse.Namespace) -> float:
+    """One flush or rewrite can fill a shorter turn of large values, whose rate would then be 0."""
+    return max(flags.scale, 1) if writes_large_values(load) else flags.scale
 
 
 @dataclass
@@ -55,7 +64,7 @@ class Servers:
     def turn(self, load: str, seconds: float) -> Turn:
         before = self.cpu_seconds()
         out, wall, cpu, _ = run([GENERATOR, str(self.port), load, str(seconds), *self.mode])
-        if "0 kB" in load and not self.is_valkey:
+        if writes_large_values(load) and not self.is_valkey:
             time.sleep(REST)
         self.settle()
         done = json.loads(out)
@@ -122,14 +131,14 @@ def compare(load: str, flags: argparse.Namespace, systems: list[Servers]) -> dic
         system.prepare(load)
         system.turn(load, 0.3)
     systems = [*systems, replace(systems[-1], mode=["waitaof"])]
-    turns = [[system.turn(load, flags.scale) for system in systems] for _ in range(flags.turns)]
+    turns = [[system.turn(load, turn_seconds(load, flags)) for system in systems] for _ in range(flags.turns)]
     *ours, theirs, waiting = (sorted(side, key=lambda turn: turn.rate)[len(side) // 2] for side in zip(*turns))
     figures = {}
     for at, (shards, own) in enumerate(zip(TARGETS, ours)):
         ratios = [turn[at].rate / turn[-2].rate for turn in turns]
         details = {"x WAITAOF": own.rate / waiting.rate, "ours/s": own.rate,
                    "CPU us": f"{own.cpu_us:.0f}/{theirs.cpu_us:.0f}", "p99 ms": f"{own.p99_ms:.1f}/{theirs.p99_ms:.1f}",
-                   "turns": f"{min(ratios):.2f}..{max(ratios):.2f}",
+                   "turns": span(ratios),
                    "generator's CPU": f"{own.generator:.0%}/{theirs.generator:.0%}"}
         target = max(TARGETS[shards][1], HIGHER_TARGETS.get(load, 0) if shards == 1 else 0)
         figures[shards] = Figure("three", f"{load}, {shards_text(shards)}", "x Valkey", own.rate / theirs.rate,

@@ -140,6 +140,11 @@ ROWS = [
 ]
 
 
+# The commands that have been slowest beside Valkey, and some common ones.
+PUBLISHED = ("SETBIT, 4 MB", "BITCOUNT, 4 MB", "APPEND to 1 MB", "SCAN COUNT 100", "RANDOMKEY",
+             "HSETEX, 200,000 fields", "FCALL")
+
+
 def start_pair(space: Workspace, is_cached: bool) -> list[Server]:
     """Returns Mneme and its peer."""
     ports = free_ports(2)
@@ -157,7 +162,7 @@ def compare(row: Row, servers: list[Server], peer: str, flags: argparse.Namespac
 
 
 def measure(report: Report, flags: argparse.Namespace) -> None:
-    rows = [row for row in ROWS if flags.only in row.name]
+    rows = [row for row in ROWS if flags.only in row.name and (row.name in PUBLISHED or not flags.published)]
     for data in dict.fromkeys(row.data for row in rows):
         is_cached = data in (cached_values, newer_values)
         peer, program = ("Valkey", "valkey-server") if is_cached else ("Kvrocks", "kvrocks")

@@ -11,8 +11,7 @@ import shutil
 import time
 from typing import Any
 
-import harness
-from common import BUILD, Figure, Problem, Report, Workspace, run, start_node
+from common import BUILD, Figure, Problem, Report, Workspace, harness, run, start_node
 from cpu_load import Command, Server, encoded
 from documents import start_pair
 
@@ -114,15 +113,15 @@ def beside_library(report: Report, flags: argparse.Namespace) -> None:
         breadth, commands = tuned_searches(node.port, points)
         rate, by_cpu = rates_of(server, commands, 4 * flags.turns)
         their_build, their_breadth, their_rate = library_alone(space, points, flags.turns)
-    name = f"{len(points.vectors):,} vectors"
-    report.add(Figure("vectors", f"KNN, {name}", "x hnswlib", by_cpu / their_rate, 0.7, details={
-        "ours/s": rate, "ours/CPU s": by_cpu, "theirs/s": their_rate, "EF_RUNTIME": f"{breadth}/{their_breadth}"}))
-    report.add(Figure("vectors", f"load and graph, {name}", "x hnswlib", their_build / built,
+    report.add(Figure("vectors", "KNN beside hnswlib", "x hnswlib", by_cpu / their_rate, 0.7, details={
+        "vectors": len(points.vectors), "ours/s": rate, "ours/CPU s": by_cpu, "theirs/s": their_rate,
+        "EF_RUNTIME": f"{breadth}/{their_breadth}"}))
+    report.add(Figure("vectors", "load and graph", "x hnswlib", their_build / built,
                       details={"ours s": built, "theirs s": their_build}))
 
 
 def beside_kvrocks(report: Report, flags: argparse.Namespace) -> None:
-    points = Points(int(1000 * flags.scale), "float64")
+    points = Points(min(int(10_000 * flags.scale), 1000), "float64")
     with Workspace() as space:
         servers, ports = start_pair(space)
         seconds = []
@@ -135,8 +134,8 @@ def beside_kvrocks(report: Report, flags: argparse.Namespace) -> None:
         commands = searches(points, "", "RETURN", 1, "at")
         recall = points.recall(found_by(ports[1], commands))
         theirs = rates_of(servers[1], commands, 1)[0]
-    report.add(Figure("vectors", f"KNN, {len(points.vectors):,} vectors", "x kvrocks", ours / theirs, 2, details={
-        "ours/s": ours, "theirs/s": theirs, "their recall": recall,
+    report.add(Figure("vectors", "KNN beside Kvrocks", "x kvrocks", ours / theirs, 2, details={
+        "vectors": len(points.vectors), "ours/s": ours, "theirs/s": theirs, "their recall": recall,
         "ours load s": seconds[0], "theirs load s": seconds[1]}))
 
 
