@@ -1,8 +1,5 @@
-#!/usr/bin/python3
 """Tests replies on which Redis clients rely and which the simulator cannot judge, because they depend on real sockets,
 disks and time.
-
-    tests/real/answers.py build/release/mneme
 
 One node:
   - the default pipeline of redis-py
@@ -16,22 +13,34 @@ Four nodes, of which three have a replica of the shard:
 
 import os
 import signal
-import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import pytest
+
 import harness
-from harness import Cluster, Connection, Node, bulk, request, require
+from harness import Connection, bulk, request, require
 
 PIPELINED_GETS = 300_000
 LARGE_VALUE_BYTES = 200_000
 LARGE_VALUES = 1500  # 300 MB
 
 
-def default_pipeline(node):
+@pytest.fixture
+def node(start_node):
+    node = start_node()
+    yield node
+    require(node.terminate() == 0, "SIGTERM ends the node")
+
+
+@pytest.fixture
+def cluster(start_cluster):
+    return start_cluster("--appear", "cluster", count=4)
+
+
+def test_the_default_pipeline_spans_slots(node):
     """redis-py by default wraps a pipeline in MULTI and EXEC; Django's cache and Keyv do the same."""
-    import redis
+    redis = pytest.importorskip("redis", reason="python3-redis not found (apt install python3-redis)")
 
     r = redis.Redis(host="127.0.0.1", port=node.port, decode_responses=True)
     with r.pipeline() as pipe:
@@ -43,7 +52,7 @@ def default_pipeline(node):
             f"replies to a pipeline over many slots: {answers[200:]}")
 
 
-def long_pipeline(node):
+def test_a_long_pipeline_takes_little_memory(node):
     """The node must accept all commands of a client that reads no replies yet, without using much memory for them."""
     connection = Connection(node.port, 60)
     values = [b"%d" % i * 20 for i in range(1000)]
@@ -66,7 +75,7 @@ def long_pipeline(node):
     require(grown < 128, f"unread replies take {grown:.0f} MiB of the node's memory")
 
 
-def reads_during_large_writes(node):
+def test_reads_are_answered_during_large_writes(node):
     """`script/bench storage` judges how long such reads take."""
     reader, writer = Connection(node.port, 60), Connection(node.port, 60)
     reader.ask("SET", "small", "x")
@@ -80,7 +89,7 @@ def reads_during_large_writes(node):
     require(bulk(reader.ask("GET", "large0")) == value, "a large value is read back")
 
 
-def frozen_leader(cluster):
+def test_commands_for_a_frozen_leader_get_replies(cluster):
     """The leader hangs, and other nodes forward commands to it. They must reply soon after the next election. A
     follower repeats its commands at the next leader; a node without a replica cannot know the outcome of a write."""
     leader = cluster.leader()
@@ -108,7 +117,7 @@ def frozen_leader(cluster):
     require(waited < 3.5, f"commands that were forwarded to a frozen leader wait {waited:.1f} s for a reply")
 
 
-def no_majority(cluster):
+def test_cluster_info_reports_a_lost_majority(cluster):
     """Clients use `cluster_state` of CLUSTER INFO to decide whether the cluster can serve them."""
 
     def state(node):
@@ -121,25 +130,3 @@ def no_majority(cluster):
     for node in cluster.nodes[1:]:
         node.kill()
     harness.wait_until(lambda: state(alone) == "fail", 10, "CLUSTER INFO reports fail without a majority")
-
-
-def test(binary, arguments):
-    try:
-        import redis  # noqa: F401
-    except ImportError:
-        return "python3-redis not found (apt install python3-redis)"
-    directory = harness.temporary_directory()
-    node = Node(binary, directory).started()
-    print("one node", flush=True)
-    for part in (default_pipeline, long_pipeline, reads_during_large_writes):
-        part(node)
-    require(node.terminate() == 0, "SIGTERM ends the node")
-    os.mkdir(directory + "/four")
-    cluster = Cluster(binary, directory + "/four", 4, flags=["--appear", "cluster"]).start()
-    print("four nodes", flush=True)
-    frozen_leader(cluster)
-    no_majority(cluster)
-
-
-if __name__ == "__main__":
-    harness.main(test, 200)

@@ -1,22 +1,22 @@
-#!/usr/bin/python3
-"""Tests `mneme bench` with a real node and with scripted servers: its JSON output, its counts and its exit codes.
-
-    tests/real/bench.py build/release/mneme
-"""
+"""Tests `mneme bench` with a real node and with scripted servers: its JSON output, its counts and its exit codes."""
 
 import binascii
 import json
-import os
 import socket
-import sys
 import threading
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import pytest
+
 import harness
-from harness import Connection, Node, require
+from harness import Connection, require
 
 USAGE, UNAVAILABLE = 2, 69
 KEYS = 50
+
+
+@pytest.fixture(scope="module")
+def node(start_node):
+    return start_node()
 
 
 def bench(binary, port, *flags, code=0):
@@ -42,7 +42,7 @@ def sensible(result):
             f"the generator's CPU share is between 0 and 1.5 cores: {result['generator_cpu']}")
 
 
-def counted(binary, node):
+def test_every_request_is_counted(binary, node):
     result = measured(binary, node.port, "--requests", "3001", "--clients", "7", "--pipeline", "4", "--keys", str(KEYS))
     require(result["replies"] == 3001, f"every request gets a reply: {result}")
     require(result["errors"] == {} and result["lost_connections"] == 0, f"no request fails: {result}")
@@ -57,7 +57,7 @@ def counted(binary, node):
     require(int(info["total_commands_processed"]) >= 3001, "INFO counts the commands, too")
 
 
-def timed(binary, node):
+def test_a_run_takes_as_long_as_requested(binary, node):
     result = measured(binary, node.port, "--for", "700ms", "--mix", "set:get=1:3", "--size", "10", "--keys", str(KEYS))
     require(0.7 <= result["seconds"] < 3, f"the run takes as long as requested: {result['seconds']}")
     require(result["replies"] > 100, "the run makes more than 100 requests")
@@ -68,7 +68,7 @@ def timed(binary, node):
     require(max(map(len, text.splitlines())) <= 100, "the text output has at most 100 columns")
 
 
-def refused(binary, node):
+def test_wrong_options_and_servers_are_refused(binary, node):
     for flags in (["--mix", "sing"], ["--for", "soon"], ["--for", "1s", "--requests", "1"], ["--clients", "0"],
                   ["--keys", "0"], ["--pipeline", "-1"], ["stray"], ["--nodes", "h:1"]):
         done = bench(binary, node.port, *flags, code=USAGE)
@@ -89,9 +89,16 @@ class Scripted:
         self.answer = answer
         threading.Thread(target=self._accept, daemon=True).start()
 
+    def close(self):
+        self.listener.shutdown(socket.SHUT_RDWR)  # wakes accept()
+        self.listener.close()
+
     def _accept(self):
         while True:
-            connection, _ = self.listener.accept()
+            try:
+                connection, _ = self.listener.accept()
+            except OSError:
+                return
             threading.Thread(target=self._serve, args=(connection,), daemon=True).start()
 
     def _serve(self, connection):
@@ -116,19 +123,30 @@ class Scripted:
         return words, b"\r\n".join(parts[1 + 2 * count :])
 
 
-def badly(binary):
+@pytest.fixture
+def scripted(request):
+    """scripted(answer) returns a Scripted that listens until the test ends."""
+    def start(answer):
+        server = Scripted(answer)
+        request.addfinalizer(server.close)
+        return server
+
+    return start
+
+
+def test_errors_and_lost_connections_are_counted(binary, scripted):
     def sometimes(server, words):
         return b"-TRYAGAIN later\r\n" if words[1].endswith(b"1") else b"$3\r\nabc\r\n"
 
-    result = measured(binary, Scripted(sometimes).port, "--requests", "1000", "--clients", "2", "--mix", "get", "--keys", "10")
+    result = measured(binary, scripted(sometimes).port, "--requests", "1000", "--clients", "2", "--mix", "get", "--keys", "10")
     require(0 < result["errors"]["TRYAGAIN"] < 300, f"errors are counted by their prefix: {result}")
     require(result["replies"] == 1000, "errors count as replies")
 
-    result = measured(binary, Scripted(lambda *_: None).port, "--requests", "10", "--clients", "2", code=UNAVAILABLE)
+    result = measured(binary, scripted(lambda *_: None).port, "--requests", "10", "--clients", "2", code=UNAVAILABLE)
     require(result["lost_connections"] == 2 and result["replies"] == 0, f"lost connections are counted: {result}")
 
 
-def to_owners(binary):
+def test_keys_go_to_their_owners(binary, scripted):
     """With --cluster, every key is sent to the server that owns its slot. Two servers own half of the slots each."""
     seen = []
 
@@ -140,22 +158,10 @@ def to_owners(binary):
         seen.append((server, words[1]))
         return b"+OK\r\n"
 
-    first, second = Scripted(answer), Scripted(answer)
+    first, second = scripted(answer), scripted(answer)
     result = measured(binary, first.port, "--cluster", "--requests", "500", "--clients", "4", "--keys", "100")
     require(result["replies"] == 500 and result["errors"] == {}, f"every request gets a reply without error: {result}")
     require({server for server, _ in seen} == {first, second}, "both servers get requests")
     for server, key in seen:
         slot = binascii.crc_hqx(key, 0) % 16384  # CRC16, as in Redis
         require(server is (first if slot < 8192 else second), f"{key} of slot {slot} went to its owner")
-
-
-def test(binary, _):
-    badly(binary)
-    to_owners(binary)
-    node = Node(binary, harness.temporary_directory()).started()
-    counted(binary, node)
-    timed(binary, node)
-    refused(binary, node)
-
-
-harness.main(test, 200)

@@ -1,23 +1,41 @@
-#!/usr/bin/python3
-"""Tests redis-cli, redis-benchmark, python3-redis and `mneme client` with a single node and with a follower.
+"""Tests redis-cli, redis-benchmark, python3-redis and `mneme client` with a single node and with a follower."""
 
-    tests/real/clients.py build/release/mneme
-"""
-
-import os
 import re
 import shutil
 import socket
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import pytest
+
 import harness
-from harness import Cluster, Node, require
+from harness import require
+
+needs_redis_tools = pytest.mark.skipif(not (shutil.which("redis-cli") and shutil.which("redis-benchmark")),
+                                       reason="redis-cli or redis-benchmark not found (apt install redis-tools)")
 
 
-def cli(port, nodes):
+@pytest.fixture(scope="module", params=["single", "follower"])
+def nodes(request, start_node, start_cluster):
+    """All nodes. The clients connect to the first."""
+    if request.param == "single":
+        node = start_node()
+        yield [node]
+        require(node.terminate() == 0, "SIGTERM ends the node")
+    else:
+        cluster = start_cluster()
+        leader = cluster.leader()
+        yield [*(n for n in cluster.nodes if n is not leader), leader]
+        require(all(n.alive() for n in cluster.nodes), "all nodes are still running")
+
+
+@pytest.fixture
+def port(nodes):
+    return nodes[0].port
+
+
+@needs_redis_tools
+def test_redis_cli(port):
     def ask(*words, text=None):
         import subprocess
 
@@ -42,7 +60,8 @@ def cli(port, nodes):
     require("errors: 0, replies: 10" in piped, f"redis-cli --pipe: {piped}")
 
 
-def benchmark(port, nodes):
+@needs_redis_tools
+def test_redis_benchmark(port):
     for extra in ([], ["-P", "16"], ["--threads", "2"], ["-r", "1000", "-d", "1000"], ["-3"]):
         done = harness.run(
             ["redis-benchmark", "-p", str(port), "-t", "set,get", "-n", "20000", "-c", "50", "--csv", *extra], 60
@@ -54,8 +73,8 @@ def benchmark(port, nodes):
         print(f"  redis-benchmark {' '.join(extra) or '-c 50'}: {rates['SET']} SET/s, {rates['GET']} GET/s", flush=True)
 
 
-def python(port, nodes):
-    import redis
+def test_redis_py(port, nodes):
+    redis = pytest.importorskip("redis", reason="python3-redis not found (apt install python3-redis)")
 
     r = redis.Redis(host="127.0.0.1", port=port, decode_responses=True)
     require(r.ping(), "ping")
@@ -98,7 +117,7 @@ def python(port, nodes):
     require(raw.set(b"\x00\xff", binary) and raw.get(b"\x00\xff") == binary, "binary keys and values")
 
 
-def own(binary, port):
+def test_mneme_client(binary, port):
     def ask(*words, exit=0, flags=()):
         done = harness.run([binary, "client", "-p", str(port), *flags, *words], 30)
         require(done.returncode == exit, f"mneme client {words}: exit {done.returncode}, {done.stdout} {done.stderr}")
@@ -125,7 +144,7 @@ def own(binary, port):
             f"without a node the command is not done: {done.stderr}")
 
 
-def uncertain(binary):
+def test_mneme_client_does_not_repeat_an_uncertain_write(binary):
     """The server closes the connection after a write, so its outcome is unknown and it must not be sent again."""
     server = socket.create_server(("127.0.0.1", 0))
     writes = []
@@ -146,38 +165,8 @@ def uncertain(binary):
     threading.Thread(target=serve, daemon=True).start()
     port = server.getsockname()[1]
     done = harness.run([binary, "client", "-p", str(port), "--timeout", "1000", "INCR", "n"], 30)
+    server.shutdown(socket.SHUT_RDWR)  # ends the thread
     server.close()
     require(done.returncode == 1 and "the outcome is unknown" in done.stderr,
             f"a lost reply is reported: {done.stderr}")
     require(len(writes) == 1, f"a write of unknown outcome was sent {len(writes)} times")
-
-
-def test(binary, arguments):
-    missing = [name for name in ("redis-cli", "redis-benchmark") if not shutil.which(name)]
-    if missing:
-        return f"{' and '.join(missing)} not found (apt install redis-tools)"
-    try:
-        import redis  # noqa: F401
-    except ImportError:
-        return "python3-redis not found (apt install python3-redis)"
-    directory = harness.temporary_directory()
-    node = Node(binary, directory, 1).started()
-    print("one node", flush=True)
-    for part in (cli, benchmark, python):
-        part(node.port, [node])
-    own(binary, node.port)
-    uncertain(binary)
-    require(node.terminate() == 0, "SIGTERM ends the node")
-    os.mkdir(directory + "/three")
-    cluster = Cluster(binary, directory + "/three").start()
-    leader = cluster.leader()
-    follower = next(n for n in cluster.nodes if n is not leader)
-    print("a follower of three", flush=True)
-    for part in (cli, benchmark, python):
-        part(follower.port, cluster.nodes)
-    own(binary, follower.port)
-    require(all(n.alive() for n in cluster.nodes), "all nodes are still running")
-
-
-if __name__ == "__main__":
-    harness.main(test, 150)

@@ -1,19 +1,14 @@
-#!/usr/bin/python3
 """Kills the leader of three nodes repeatedly, while clients record every acknowledged write.
-
-    tests/real/cluster.py build/release/mneme [--rounds N]
 
 After each kill, writes must continue, the killed node must catch up after its restart, and every node must return every
 acknowledged write. At the end leadership is transferred, and SIGTERM ends each node with exit code 0.
 """
 
-import argparse
 import json
-import os
-import sys
 import time
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import pytest
+
 import harness
 from harness import require
 from support.writers import Writer, read_back
@@ -68,18 +63,17 @@ def same_state(cluster):
     return seen[0] != {} and all(one == seen[0] for one in seen)
 
 
-def test(binary, arguments):
-    parser = argparse.ArgumentParser()
-    parser.add_argument("--rounds", type=int, default=2)
-    options = parser.parse_args(arguments)
+@pytest.mark.timeout(0)  # --rounds decides how long it takes
+def test_acknowledged_writes_survive_kills_of_the_leader(binary, option, request):
     cluster = harness.Cluster(binary).start()
     leader = cluster.leader()
     acknowledged = []
-    for round in range(options.rounds):
+    for round in range(option("rounds", 2)):
         ports = [n.port for n in cluster.nodes]
         writers = [Writer(round * 100 + i, ports) for i in range(6)]
         for writer in writers:
             writer.start()
+            request.addfinalizer(writer.stop)
         wait_for_writes(writers, 1000, "before the kill")
         killed_at = time.monotonic()
         leader.kill()
@@ -137,7 +131,3 @@ def test(binary, arguments):
         node.wait_ready()
         read_back(node, acknowledged)
     print(f"{len(acknowledged)} acknowledged writes read back from every node, and again after a restart of all nodes")
-
-
-if __name__ == "__main__":
-    harness.main(test, 200)

@@ -10,6 +10,7 @@ The processes, directories and ports that a test gets from harness.py are releas
 a wider scope are released with that fixture.
 """
 import os
+import resource
 import shutil
 import subprocess
 import sys
@@ -173,6 +174,20 @@ def small_disk():
     yield mount
     for path in mounted:
         subprocess.run(["umount", "--lazy", path], check=True)
+
+
+@pytest.fixture(scope="module")
+def limit_open_files():
+    """limit_open_files(count) sets this process's limit until the file's tests end. Skips if that is not allowed."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+
+    def limit(count):
+        if hard < count:
+            pytest.skip(f"this machine allows only {hard} open files per process")
+        resource.setrlimit(resource.RLIMIT_NOFILE, (count, hard))
+
+    yield limit
+    resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
 # --- Clean-up and logs

@@ -1,21 +1,15 @@
-#!/usr/bin/python3
 """Sends the same commands to a node and to Debian's redis-server, and compares the replies byte by byte.
-
-    tests/real/differential.py build/release/mneme [--seed N] [--commands N] [--follower] [--only MODULE...]
-                               [--server PROGRAM]
 
 The fixed dialogues of dialogues.py come first. Then commands are drawn from the seed: every command of the store, with
 valid and invalid arguments, one by one, pipelined and in transactions, in RESP2 and RESP3. ALLOWED lists every allowed
-difference with its reason; any other one fails the test. With --follower the node is a follower in a cluster of three.
+difference with its reason; any other one fails the test. The node is alone, or a follower in a cluster of three.
 Commands on strings and keys are drawn here, all others by the modules of generators/, or --only by some of them.
 """
 
-import argparse
-import shutil
-import sys
 import time
 
-sys.path.insert(0, __file__.rsplit("/", 1)[0])
+import pytest
+
 import harness
 from harness import Closed, Connection, Failed, request, require
 from support import dialogues, generators
@@ -307,27 +301,24 @@ def session(pair, g, budget):
     return done
 
 
-def test(binary, arguments):
-    parser = argparse.ArgumentParser()
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--commands", type=int, default=10000)
-    parser.add_argument("--follower", action="store_true")
-    parser.add_argument("--only", nargs="+")
-    parser.add_argument("--server", default="redis-server")
-    options = parser.parse_args(arguments)
-    if not shutil.which(options.server):
-        return f"{options.server} is not installed"
-
-    directory = harness.temporary_directory()
-    redis, port = harness.start_redis(directory, options.server)
-    is_newer = " v=7.0." not in harness.run([options.server, "--version"]).stdout
-    generator = Generator(options.seed, list(generators.load(options.only, is_newer)), is_newer)
+@pytest.mark.timeout(0)  # --commands decides how long it takes
+@pytest.mark.parametrize("follower, seed, commands, only", [
+    pytest.param(False, 1, 10000, None, id="single"),
+    pytest.param(True, 2, 3000, None, id="follower"),
+    pytest.param(False, 1, 10000, "streams", id="streams", marks=pytest.mark.nightly),  # needs Valkey as --server
+])
+def test_replies_equal_those_of_redis(binary, server, directory, option, monkeypatch, follower, seed, commands, only):
+    seed, commands, only = option("seed", seed), option("commands", commands), option("only", only)
+    monkeypatch.setitem(globals(), "ALLOWED", list(ALLOWED))
+    redis, port = harness.start_redis(directory, server)
+    is_newer = " v=7.0." not in harness.run([server, "--version"]).stdout
+    generator = Generator(seed, list(generators.load(only and only.split(","), is_newer)), is_newer)
     ALLOWED.extend(row for module in generator.modules for row in module.ALLOWED)
     if is_newer:
         ALLOWED.extend(sum(generator.hooks("ALLOWED_IF_NEWER"), ALLOWED_IF_NEWER))
     ALLOWED.extend(sum(generator.hooks("ALLOWED_IF_EITHER_IS_NEWER"), ALLOWED_IF_CURRENT))
     flags = ["--max-memory", "0"]
-    if options.follower:
+    if follower:
         cluster = harness.Cluster(binary, directory, flags=flags).start()
         leader = cluster.leader()
         nodes = cluster.nodes
@@ -339,7 +330,7 @@ def test(binary, arguments):
     counts, differences = {}, []
     done = connections = 0
     try:
-        fixed = 0 if options.only else dialogues.run(lambda: Pair(node.port, port, counts, differences))
+        fixed = 0 if only else dialogues.run(lambda: Pair(node.port, port, counts, differences))
         pair = Pair(node.port, port, counts, differences)
         for protocol in (b"2", b"3"):
             pair.one(b"HELLO", protocol)
@@ -347,7 +338,7 @@ def test(binary, arguments):
                 compare_fixed(pair)
         pair.one(b"FLUSHALL")
         pair.close()
-        while done < options.commands and not differences:
+        while done < commands and not differences:
             pair = Pair(node.port, port, counts, differences)
             done += session(pair, generator, 300)
             pair.close()
@@ -355,15 +346,11 @@ def test(binary, arguments):
     except Different:
         pass
     except Closed:
-        raise Failed(f"seed {options.seed}, after {done} commands: a connection was closed; node: {node.output()}")
+        raise Failed(f"seed {seed}, after {done} commands: a connection was closed; node: {node.output()}")
     if differences:
-        raise Failed(f"unexpected differences; seed {options.seed}, command {done} and following\n" + "\n".join(differences))
+        raise Failed(f"unexpected differences; seed {seed}, command {done} and following\n" + "\n".join(differences))
     require(redis.poll() is None, "redis-server is still running")
     require(all(n.alive() for n in nodes), "all nodes are still running")
-    print(f"{done} commands on {connections} connections, and {fixed} dialogues; seed {options.seed}")
+    print(f"{done} commands on {connections} connections, and {fixed} dialogues; seed {seed}")
     for name, reason, _, _ in ALLOWED:
         print(f"  allowed {counts.get(name, 0):5}  {name}: {reason}")
-
-
-if __name__ == "__main__":
-    harness.main(test, 150)

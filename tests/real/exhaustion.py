@@ -1,24 +1,24 @@
-#!/usr/bin/python3
-"""Tests that clients, supervisors and terminals cannot use up what a node needs: descriptors, memory, log output.
-
-    tests/real/exhaustion.py build/release/mneme
-"""
+"""Tests that clients, supervisors and terminals cannot use up what a node needs: descriptors, memory, log output."""
 
 import os
-import resource
 import signal
 import socket
 import struct
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import pytest
+
 import harness
-from harness import Closed, Cluster, Connection, Node, bulk, request, require
+from harness import Cluster, Connection, Node, bulk, request, require
 
 MIB = 1 << 20
 FULL = b"-ERR max number of clients reached\r\n"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def open_files(limit_open_files):
+    limit_open_files(1500)
 
 
 def limited(soft, hard):
@@ -34,7 +34,7 @@ def rotate_segments(port):
     connection.close()
 
 
-def descriptors(binary, directory):
+def test_idle_clients_leave_descriptors_for_files(binary, directory):
     """700 idle clients: the node refuses some of them, so that it can still open log files."""
     node = Node(binary, directory, flags=["--segment", "1"], wrapper=limited(256, 512)).started()
     writer = Connection(node.port)
@@ -66,7 +66,7 @@ def descriptors(binary, directory):
     require(node.terminate() == 0, "SIGTERM ends the node")
 
 
-def peers_come_through(binary, directory):
+def test_peers_connect_beyond_the_limit_of_clients(binary, directory):
     """Clients use all their connections. A node that restarts still reaches its peers."""
     cluster = Cluster(binary, directory, flags=["--max-clients", "20"]).start()
     back = next(n for n in cluster.nodes if n is not cluster.leader())
@@ -80,7 +80,7 @@ def peers_come_through(binary, directory):
     cluster.kill()
 
 
-def unfinished_requests(binary, directory):
+def test_unfinished_requests_take_bounded_memory(binary, directory):
     """Unfinished requests take bounded memory in every protocol, and other clients are served."""
     node = Node(binary, directory).started()
     base = node.resident_kib()
@@ -106,7 +106,7 @@ def unfinished_requests(binary, directory):
     require(node.terminate() == 0, "SIGTERM ends the node")
 
 
-def signals(binary, directory):
+def test_stray_signals_do_not_end_a_node(binary, directory):
     """A closed terminal (SIGHUP), a closed pipe and signals that control other servers do not end a node."""
     node = Node(binary, directory).started()
     for name in ("SIGHUP", "SIGUSR1", "SIGUSR2", "SIGPIPE", "SIGALRM"):
@@ -125,7 +125,7 @@ def chatter(port, lines):
             s.recv(10)
 
 
-def nobody_reads(binary, directory):
+def test_a_blocked_log_does_not_stop_a_node(binary, directory):
     """A full pipe at stderr does not stop the node, which counts the log lines that it loses."""
     node = Node(binary, directory, flags=["--log", "debug"])
     open(node.log, "w").close()  # the node writes to the pipe instead
@@ -157,7 +157,7 @@ def nobody_reads(binary, directory):
     require(node.terminate() == 0, "SIGTERM ends the node")
 
 
-def closed_output(binary, directory):
+def test_closed_output_does_not_damage_the_data(binary, directory):
     """A node without stdout and stderr discards its log lines, and never writes them into its data files."""
     node = Node(binary, directory, flags=["--segment", "1"])
     open(node.log, "w").close()
@@ -171,7 +171,7 @@ def closed_output(binary, directory):
     require(node.terminate() == 0, "SIGTERM ends the node")
 
 
-def default_memory(binary, directory):
+def test_the_default_memory_fits_the_machine(binary, directory):
     """Without --max-memory a node stays below half of the memory of the machine or container."""
     node = Node(binary, directory).started()
     info = bulk(Connection(node.port).ask("INFO", "memory")).decode()
@@ -184,32 +184,3 @@ def default_memory(binary, directory):
         node = Node(binary, directory, wrapper=["prlimit", f"{limit}={1 << 30}"]).started()
         require(int(node.info("memory")["maxmemory"]) == min(bound, (1 << 30) // 100 * 45), f"it ignores {limit}")
         node.terminate()
-
-
-def test(binary, arguments):
-    directory = harness.temporary_directory()
-    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    if most < 1500:
-        return f"this machine allows only {most} open files per process"
-    resource.setrlimit(resource.RLIMIT_NOFILE, (1500, most))
-    parts = (descriptors, peers_come_through, unfinished_requests, signals, nobody_reads, closed_output,
-             default_memory)
-    failures = []
-    for part in parts:
-        if arguments and part.__name__ not in arguments:
-            continue
-        here = os.path.join(directory, part.__name__)
-        os.mkdir(here)
-        begun = time.monotonic()
-        try:
-            part(binary, here)
-        except (harness.Failed, Closed, OSError) as failure:
-            if isinstance(failure, harness.Failed) and "the test took more" in str(failure):
-                raise
-            failures.append(f"{part.__name__}: {failure!r}")
-        print(f"  {part.__name__}: {time.monotonic() - begun:.1f} s", flush=True)
-    require(not failures, "\n  ".join(failures))
-
-
-if __name__ == "__main__":
-    harness.main(test, 120)

@@ -1,14 +1,7 @@
-#!/usr/bin/python3
-"""Tests that keys expire on time, through changes of leader, idle periods and restarts.
+"""Tests that keys expire on time, through changes of leader, idle periods and restarts."""
 
-    tests/real/expiry.py build/release/mneme
-"""
-
-import os
-import sys
 import time
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import harness
 from harness import Cluster, Connection, Node, require
 
@@ -41,7 +34,7 @@ def expires_on_time(port, key, written, seconds):
     print(f"  {key}: time to live {seconds} s, expired after {lived:.2f} s", flush=True)
 
 
-def restart(binary, directory):
+def test_keys_expire_on_time_after_a_restart(binary, directory):
     node = Node(binary, directory, flags=["--shards", "1"]).started()
     written, date = time.monotonic(), int(time.time() * 1000) + 3000
     require(ask(node.port, "SET", "restarted", "v", "EX", "5") == b"+OK\r\n", "SET failed")
@@ -55,7 +48,7 @@ def restart(binary, directory):
     node.terminate()
 
 
-def changes_of_leader(binary, directory):
+def test_keys_expire_on_time_after_changes_of_leader(binary, directory):
     cluster = Cluster(binary, directory, flags=["--election-timeout", "300", "--heartbeat", "60"]).start()
     written = time.monotonic()
     require(ask(cluster.nodes[0].port, "SET", "led", "v", "EX", "8") == b"+OK\r\n", "SET failed")
@@ -69,11 +62,3 @@ def changes_of_leader(binary, directory):
     expires_on_time(cluster.nodes[0].port, "led", written, 8)
     for node in cluster.nodes:
         node.terminate()
-
-
-def test(binary, _):
-    restart(binary, harness.temporary_directory())
-    changes_of_leader(binary, harness.temporary_directory())
-
-
-harness.main(test, 120)

@@ -1,16 +1,26 @@
-#!/usr/bin/python3
-"""Tests that a node never executes commands that web pages or clients of other protocols send.
+"""Tests that a node never executes commands that web pages or clients of other protocols send."""
 
-    tests/real/foreign.py build/release/mneme
-"""
-
-import os
 import socket
-import sys
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-import harness
-from harness import Closed, Connection, Node, bulk, request, require
+import pytest
+
+from harness import Closed, Connection, bulk, request, require
+
+
+@pytest.fixture(scope="module")
+def node(start_node):
+    node = start_node()
+    yield node
+    require(node.terminate() == 0, "SIGTERM ends the node")
+
+
+@pytest.fixture
+def port(node):
+    """The port of a node with a key that the test must not change."""
+    connection = Connection(node.port)
+    require(connection.ask("SET", "kept", "value") == b"+OK\r\n", "SET succeeds")
+    yield node.port
+    require(bulk(connection.ask("GET", "kept")) == b"value", "the data is unchanged")
 
 
 def said_to(port, data):
@@ -30,7 +40,7 @@ def said_to(port, data):
 BODIES = (b"FLUSHALL\r\n", request("FLUSHALL"), b"SET kept changed\r\n", request("SET", "kept", "changed"))
 
 
-def http(port):
+def test_the_body_of_an_http_request_is_not_executed(node, port):
     """Sends commands in the body of every kind of request that fetch() or a form can make."""
     for method in ("POST", "PUT", "GET", "HEAD", "DELETE", "OPTIONS", "PATCH", "COPY", "post"):
         for body in BODIES:
@@ -43,15 +53,16 @@ def http(port):
                 f"after {head[:20]!r} the node closes the connection without a reply")
     for name in ("POST", "hOST:"):  # as in Redis, also if sent as an array
         require(said_to(port, request(name, "x") + BODIES[1]) == b"", f"after {name} the node closes the connection")
+    require("HTTP" in node.output(), "the log reports the HTTP requests")
 
 
-def others(port):
+def test_a_tls_hello_is_not_parsed(port):
     """A protocol whose first byte is unknown is not parsed as lines of commands."""
     hello = b"\x16\x03\x01\x00\x05hello" + BODIES[0]
     require(said_to(port, hello) == b"", "after a TLS hello the node closes the connection")
 
 
-def people(port):
+def test_inline_commands_still_work(port):
     """Inline commands still work as in Redis, and unknown ones get an error."""
     connection = Connection(port)
     connection.send(b"SET greeting HTTP/1.1\r\nGET greeting\r\n")
@@ -60,18 +71,3 @@ def people(port):
     connection.send(b"NOSUCH x\r\n")
     require(connection.reply()[0].startswith(b"-ERR unknown command"), "an unknown inline command is refused")
     require(connection.ask("PING") == b"+PONG\r\n", "the connection stays open")
-
-
-def test(binary, arguments):
-    node = Node(binary, harness.temporary_directory()).started()
-    connection = Connection(node.port)
-    require(connection.ask("SET", "kept", "value") == b"+OK\r\n", "SET succeeds")
-    for part in (http, others, people):
-        part(node.port)
-        require(bulk(connection.ask("GET", "kept")) == b"value", f"{part.__name__}: the data is unchanged")
-    require("HTTP" in node.output(), "the log reports the HTTP requests")
-    require(node.terminate() == 0, "SIGTERM ends the node")
-
-
-if __name__ == "__main__":
-    harness.main(test, 60)

@@ -1,24 +1,25 @@
-#!/usr/bin/python3
 """Tests that a node keeps running, keeps its data and stays small while clients send garbage, announce huge requests,
 never read their replies, or connect and disconnect.
-
-    tests/real/hostile.py build/release/mneme
 """
 
 import os
 import random
-import resource
 import socket
 import struct
-import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import pytest
+
 import harness
 from harness import Closed, Cluster, Connection, Node, bulk, request, require
 
 MIB = 1 << 20
+
+
+@pytest.fixture(scope="module", autouse=True)
+def open_files(limit_open_files):
+    limit_open_files(4500)
 
 
 class Guard:
@@ -251,7 +252,28 @@ def come_and_go(guard):
     guard.check("2,000 short connections")
 
 
-def too_many_clients(binary, directory):
+@pytest.fixture(scope="module")
+def guard(start_node):
+    """All attacks meet one node, so that its growth adds up."""
+    guard = Guard(start_node())
+    yield guard
+    guard.check("everything", 700)
+    guard.node.kill()
+    guard.node.started()
+    connection = Connection(guard.node.port)
+    for i in range(200):
+        require(bulk(connection.ask("GET", f"kept{i}")) == b"value%d" % i, "all data is intact after a kill")
+    require(guard.node.terminate() == 0, "SIGTERM ends the node")
+
+
+# never_reads is last, because it may leave the node larger than the others allow.
+@pytest.mark.parametrize("attack", [malformed_resp, mutated_resp, malformed_sexps, not_for_us, announced_and_not_sent,
+                                    many_idle, come_and_go, never_reads])
+def test_a_node_withstands(guard, attack):
+    attack(guard)
+
+
+def test_clients_beyond_the_limit_are_refused(binary, directory):
     node = Node(binary, directory, flags=["--max-clients", "10"]).started()
     connections = [Connection(node.port)]
     harness.wait_until(lambda: b"connected_clients:1\r\n" in connections[0].ask("INFO", "clients"), 20,
@@ -269,7 +291,7 @@ def too_many_clients(binary, directory):
     require(node.terminate() == 0, "SIGTERM ends the node")
 
 
-def little_memory(binary, directory):
+def test_a_node_stays_within_little_memory(binary, directory):
     """The node stays within --max-memory and refuses no write, with large values and with small ones."""
     bound = 160
     node = Node(binary, directory, flags=["--max-memory", str(bound), "--checkpoint", "16"]).started()
@@ -299,7 +321,7 @@ def little_memory(binary, directory):
     require(node.terminate() == 0, "SIGTERM ends the node")
 
 
-def large_replies_through_a_follower(binary, directory):
+def test_large_replies_pass_through_a_follower(binary, directory):
     cluster = Cluster(binary, directory).start()
     leader = cluster.leader()
     follower = next(n for n in cluster.nodes if n is not leader)
@@ -325,30 +347,3 @@ def large_replies_through_a_follower(binary, directory):
     require(cluster.leader() is leader, "the leader has not changed")
     for node in cluster.nodes:
         require(node.terminate() == 0, "SIGTERM ends the node")
-
-
-def test(binary, arguments):
-    directory = harness.temporary_directory()
-    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    if most < 4500:
-        return f"this machine allows only {most} open files per process"
-    resource.setrlimit(resource.RLIMIT_NOFILE, (4500, most))
-    guard = Guard(Node(binary, directory).started())
-    for attack in (malformed_resp, mutated_resp, malformed_sexps, not_for_us, announced_and_not_sent, many_idle, come_and_go, never_reads):
-        attack(guard)
-    guard.check("everything", 700)
-    guard.node.kill()
-    guard.node.started()
-    connection = Connection(guard.node.port)
-    for i in range(200):
-        require(bulk(connection.ask("GET", f"kept{i}")) == b"value%d" % i, "all data is intact after a kill")
-    require(guard.node.terminate() == 0, "SIGTERM ends the node")
-    for part in (too_many_clients, little_memory, large_replies_through_a_follower):
-        here = os.path.join(directory, part.__name__)
-        os.mkdir(here)
-        print(f"  {part.__name__}", flush=True)
-        part(binary, here)
-
-
-if __name__ == "__main__":
-    harness.main(test, 220)

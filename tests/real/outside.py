@@ -1,7 +1,4 @@
-#!/usr/bin/python3
 """Runs Redis's cluster clients while shards split and move and nodes are killed, and checks the recorded history.
-
-    tests/real/outside.py build/release/mneme [--seed N] [--keep FILE]
 
 Three kinds of clients run at the same time: RedisCluster of python3-redis, `redis-cli -c` and
 `redis-benchmark --cluster`. Meanwhile this test splits shards, moves replicas, transfers leadership, and kills or
@@ -15,7 +12,6 @@ it notices that while it writes, it drops the connection silently and waits fore
 any error reply except MOVED and CLUSTERDOWN.
 """
 
-import argparse
 import itertools
 import logging
 import os
@@ -24,11 +20,11 @@ import re
 import select
 import shutil
 import subprocess
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import pytest
+
 import harness
 from harness import require
 from support.cluster_operator import Operator
@@ -497,15 +493,6 @@ class Falsifier:
             self.check_with_result(counted, str(int(counted["result"]) + wrong), wrong_counters, COUNTER)
 
 
-def silence_redis_py():
-    """redis-py logs every redirection with a stack trace, and a destructor of it may fail, which Python would print."""
-    import redis.cluster
-
-    logging.disable(logging.CRITICAL)
-    hook = sys.unraisablehook
-    sys.unraisablehook = lambda u: None if u.object is redis.cluster.ClusterNode.__del__ else hook(u)
-
-
 def missing_tools():
     """Returns why the test must be skipped, or None."""
     missing = [name for name in ("redis-cli", "redis-benchmark") if not shutil.which(name)]
@@ -518,26 +505,24 @@ def missing_tools():
     return None
 
 
-def test(binary, arguments):
-    parser = argparse.ArgumentParser()
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--keep", help="write the history to this file and keep it")
-    options = parser.parse_args(arguments)
+@pytest.mark.filterwarnings("ignore:.*ClusterNode.__del__")  # this destructor of redis-py may fail
+def test_cluster_clients_see_a_linearizable_history(binary, directory, option, caplog, request):
     if missing := missing_tools():
-        return missing
-    silence_redis_py()
-    directory = harness.temporary_directory()
+        pytest.skip(missing)
+    caplog.set_level(logging.CRITICAL, "redis")  # redis-py logs every redirection with a stack trace
+    seed = option("seed", 1)
     cluster = harness.Cluster(binary, directory, shards=SHARDS).start()
-    disruptions = Disruptions(binary, cluster, random.Random(options.seed))
+    disruptions = Disruptions(binary, cluster, random.Random(seed))
     disruptions.operator().json("init", "--wait", f"{TIME_LIMIT}s")
     disruptions.operator().json("copies", "2")  # so that move() may first remove a replica
     history = History()
     begun = time.monotonic()
-    library_clients = [LibraryClient(i, options.seed, cluster.nodes, history) for i in range(LIBRARY_CLIENTS)]
+    library_clients = [LibraryClient(i, seed, cluster.nodes, history) for i in range(LIBRARY_CLIENTS)]
     sessions = [CliSession(i, cluster.nodes[i % 3].port) for i in range(CLI_SESSIONS)]
     benchmark = Benchmark(cluster, disruptions)
     for one in (*library_clients, *sessions, benchmark):
         one.start()
+        request.addfinalizer(one.stopping.set)
     disruptions.run()
     disruptions.change_until(lambda: have_progressed(history, sessions))
     # On a slow machine, every run of redis-benchmark so far may have met a stopped node.
@@ -548,7 +533,7 @@ def test(binary, arguments):
 
     client = read_all(history, cluster.nodes)
     path = os.path.join(directory, "history.jsonl")
-    check_history(binary, options.keep or path, history)
+    check_history(binary, option("keep", path), history)
     Falsifier(binary, path, history.operations).check_all_detected()
     report(history, library_clients, sessions, benchmark)
     for session in sessions:
@@ -594,7 +579,3 @@ def report(history, library_clients, sessions, benchmark):
     require(have_progressed(history, sessions), "the clients must make progress")
     require(sum(s.redirected for s in sessions) > 0, "redis-cli must follow MOVED at least once")
     require(benchmark.through_changes > 0, "one run of redis-benchmark must succeed while shards change")
-
-
-if __name__ == "__main__":
-    harness.main(test, 150)

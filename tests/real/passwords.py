@@ -1,14 +1,11 @@
-#!/usr/bin/python3
 """Tests that a node with a password executes nothing before the client gives it, and replies with the errors of Redis.
-
-    tests/real/passwords.py build/release/mneme
 """
 
 import os
 import struct
-import sys
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import pytest
+
 import harness
 from harness import Closed, Connection, Node, bulk, request, require
 
@@ -16,7 +13,18 @@ NOAUTH = b"-NOAUTH Authentication required.\r\n"
 WRONG = b"-WRONGPASS invalid username-password pair or user is disabled.\r\n"
 
 
-def resp(port):
+@pytest.fixture
+def port(binary, directory):
+    with open(directory + "/password", "w") as file:
+        file.write("secret word\n")
+    node = Node(binary, directory, flags=["--password-file", directory + "/password"])
+    node.started(connect=lambda: _authenticated(node.port))
+    yield node.port
+    require(node.terminate() == 0, "SIGTERM ends the node")
+    require("secret" not in node.whole_output(), "the password is not in the log")
+
+
+def test_commands_need_the_password(port):
     c = Connection(port)
     for words in (["GET", "a"], ["PING"], ["FLUSHALL"], ["INFO"], ["CONFIG", "GET", "requirepass"], ["MNEME.STATUS"], ["MULTI"],
                   ["CLUSTER", "SLOTS"], ["CLIENT", "LIST"], ["COMMAND"], ["SELECT", "0"], ["EXEC"], ["SESSION", "OPEN"]):  # fmt: skip
@@ -40,7 +48,7 @@ def resp(port):
     require(c.ask("GET", "a") == b"$1\r\n1\r\n", "commands are executed after HELLO")
 
 
-def little_before_the_password(port):
+def test_requests_before_the_password_must_be_small(port):
     for data, sentence in ((b"*11\r\n", b"unauthenticated multibulk length"), (b"*2\r\n$16385\r\n", b"unauthenticated bulk length")):
         c = Connection(port, 5)
         c.send(data)
@@ -51,11 +59,12 @@ def little_before_the_password(port):
     require(b"(Error" in c.rest(), "a long S-expression is refused before it has arrived")
 
 
-def sexps(port):
+def test_s_expressions_need_the_password(port):
     def ask(c, body):
         c.send(struct.pack(">I", len(body)) + body)
         return c._exactly(struct.unpack(">I", c._exactly(4))[0])
 
+    _authenticated(port).call("SET", "a", "1")
     c = Connection(port, 5)
     said = ask(c, b"((Set (String a) (Num 2)) (Get (String a)))")
     require(said == b'((Error "NOAUTH Authentication required.") (Error "NOAUTH Authentication required."))', f"{said!r}")
@@ -65,7 +74,8 @@ def sexps(port):
     require(said == b"((Auth Accepted) (Got (String a) (String 1)))", f"{said!r}")
 
 
-def tools(binary, port):
+def test_the_tools_send_the_password(binary, port):
+    _authenticated(port).call("SET", "a", "1")
     node = f"127.0.0.1:{port}"
     with_password = dict(os.environ, MNEME_PASSWORD="secret word")
     for command in (["client", "-p", str(port), "GET", "a"], ["client", "-p", str(port), "((Get (String a)))"],
@@ -80,7 +90,7 @@ def tools(binary, port):
         require(done.returncode != 0 and "WRONGPASS" in done.stderr, f"{command} reports a wrong password: {done}")
 
 
-def changed_while_running(port):
+def test_the_password_changes_while_the_node_runs(port):
     c = Connection(port)
     require(c.ask("AUTH", "secret word") == b"+OK\r\n", "the password is accepted")
     require(c.ask("CONFIG", "SET", "requirepass", "other") == b"+OK\r\n", "the password can be changed")
@@ -92,7 +102,7 @@ def changed_while_running(port):
     require(Connection(port).ask("PING") == b"+PONG\r\n", "no connection needs a password then")
 
 
-def beyond_loopback(binary, directory):
+def test_listening_beyond_loopback_needs_a_password(binary, directory):
     """A node does not listen beyond loopback without a password, unless --no-auth is given."""
     (port,) = harness.free_ports(1)
     for host in ("0.0.0.0", "[::]", "192.0.2.1"):
@@ -109,27 +119,7 @@ def beyond_loopback(binary, directory):
         node.kill()
 
 
-def test(binary, arguments):
-    directory = harness.temporary_directory()
-    with open(directory + "/password", "w") as file:
-        file.write("secret word\n")
-    node = Node(binary, directory, flags=["--password-file", directory + "/password"])
-    node.started(connect=lambda: _authenticated(node.port))
-    resp(node.port)
-    little_before_the_password(node.port)
-    sexps(node.port)
-    tools(binary, node.port)
-    changed_while_running(node.port)
-    require(node.terminate() == 0, "SIGTERM ends the node")
-    require("secret" not in node.whole_output(), "the password is not in the log")
-    beyond_loopback(binary, directory)
-
-
 def _authenticated(port):
     connection = Connection(port)
     connection.ask("AUTH", "secret word")
     return connection
-
-
-if __name__ == "__main__":
-    harness.main(test, 90)

@@ -1,19 +1,13 @@
-#!/usr/bin/python3
 """Tests `mneme cluster replace`: an empty node takes the place of a lost one within seconds.
-
-    tests/real/replace.py build/release/mneme
 
 The first new node has the address of the lost one, the second another address. The cluster balances itself meanwhile.
 At the end the first lost node starts again, learns that it was removed, and exits.
 """
 
-import os
-import sys
 import threading
 import time
 from pathlib import Path
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import harness
 from harness import free_ports, require
 from support.cluster_operator import Operator, empty_node, serves_with
@@ -45,7 +39,7 @@ def replace(operator, lost, ids, *words):
     print(f"{done.stdout.strip()}  ({took:.1f} s)", flush=True)
 
 
-def node_that_the_saved_map_lacks(binary):
+def test_replace_accepts_a_node_that_the_saved_map_lacks(binary):
     """After all nodes were killed, their copies of the map may be older than its log."""
     cluster = harness.Cluster(binary).start()
     first = cluster.nodes[0]
@@ -70,9 +64,7 @@ def node_that_the_saved_map_lacks(binary):
     cluster.kill()
 
 
-def test(binary, arguments):
-    node_that_the_saved_map_lacks(binary)
-    directory = harness.temporary_directory()
+def test_empty_nodes_replace_lost_ones(binary, directory, request):
     cluster = harness.Cluster(binary, directory, shards=SHARDS, balance=True).start()
     first, second, third = cluster.nodes
     operator = Operator(binary, second.port)
@@ -80,6 +72,7 @@ def test(binary, arguments):
     writers = [Writer(i, [second.port, third.port]) for i in range(3)]
     for writer in writers:
         writer.start()
+        request.addfinalizer(writer.stop)
 
     print("node 1 is lost; the new node has its address", flush=True)
     refused(operator, "n1 is alive", "n1")
@@ -112,7 +105,3 @@ def test(binary, arguments):
     for node in (second, fourth, fifth):
         read_back(node, acknowledged)
     print(f"{len(acknowledged)} acknowledged writes read back from every node")
-
-
-if __name__ == "__main__":
-    harness.main(test, 150)

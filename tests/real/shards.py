@@ -1,7 +1,4 @@
-#!/usr/bin/python3
 """Tests every operation of `mneme cluster` on sixteen shards and three nodes, while clients write.
-
-    tests/real/shards.py build/release/mneme
 
 A shard is split, moved, and gets another leader. A node is killed and restarts, a fourth one joins, and one is removed.
 Two operators give conflicting commands, and impossible commands are refused without any change. At the end every node
@@ -9,10 +6,8 @@ must return every acknowledged write.
 """
 
 import os
-import sys
 import time
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import harness
 from harness import Node, free_ports, require
 from support.cluster_operator import Operator
@@ -122,8 +117,7 @@ def foreign(binary, directory, cluster):
     require(done.returncode == CONFIGURATION and "belongs to cluster" in done.stderr, done.stderr)
 
 
-def test(binary, arguments):
-    directory = harness.temporary_directory()
+def test_no_operation_loses_an_acknowledged_write(binary, directory, request):
     cluster = harness.Cluster(binary, directory, shards=SHARDS)
     for node in cluster.nodes[:2]:
         node.start()
@@ -140,6 +134,7 @@ def test(binary, arguments):
     writers = [Writer(i, [n.port for n in cluster.nodes[1:]]) for i in range(4)]
     for writer in writers:
         writer.start()
+        request.addfinalizer(writer.stop)
     begun = time.monotonic()
 
     def step(name, fn, *args):
@@ -173,7 +168,3 @@ def test(binary, arguments):
     )
     for node in (*cluster.nodes[1:], fourth):
         require(node.terminate() == 0, f"SIGTERM ends node {node.id}: {node.output()}")
-
-
-if __name__ == "__main__":
-    harness.main(test, 180)

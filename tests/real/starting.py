@@ -1,28 +1,22 @@
-#!/usr/bin/python3
-"""Tests that a node which cannot or must not start exits with one sentence and the right exit code.
-
-    tests/real/starting.py build/release/mneme
-"""
+"""Tests that a node which cannot or must not start exits with one sentence and the right exit code."""
 
 import os
 import re
 import shutil
-import sys
 from pathlib import Path
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import harness
 from harness import Cluster, Connection, Node, require
 from support.exit_codes import CONFIGURATION, IO, UNAVAILABLE, USAGE, refused
 
 
-def version(binary, directory):
+def test_the_version_names_release_and_revision(binary):
     shown = harness.run([binary, "--version"]).stdout
     require(re.fullmatch(r"mneme \d+\.\d+\.\d+ \([0-9a-z.-]+ .*\)\n", shown),
             f"--version must print release and revision, not {shown!r}")
 
 
-def flags(binary, directory):
+def test_wrong_flags_are_refused(binary, directory):
     data = ["--data", directory + "/never"]
     node = [binary, "node"] + data
     refused(node + ["--nonsense"], USAGE, "--nonsense")
@@ -87,7 +81,7 @@ def flags(binary, directory):
     refused(node + ["--config", bad], USAGE, "id")
 
 
-def config_file(binary, directory):
+def test_the_configuration_file_sets_options(binary, directory):
     """The configuration file sets options that the command line does not set."""
     port, other = harness.free_ports(2)
     path = directory + "/node.toml"
@@ -105,7 +99,7 @@ def config_file(binary, directory):
     require(node.terminate() == 0, "SIGTERM ends the node with exit code 0")
 
 
-def places(binary, directory):
+def test_wrong_directories_and_ports_are_refused(binary, directory):
     node = Node(binary, directory).started()
     connection = Connection(node.port)
     require(connection.ask("SET", "k", "v") == b"+OK\r\n", "SET succeeds")
@@ -144,7 +138,7 @@ def places(binary, directory):
     node.kill()
 
 
-def formats(binary, directory):
+def test_only_the_current_format_opens(binary, directory):
     """A data directory of format 1, which has no shards, is refused. One of the current format opens with its keys."""
     golden = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "golden", "data")
     old = Node(binary, directory, 1)
@@ -158,7 +152,7 @@ def formats(binary, directory):
     require(node.terminate() == 0, "SIGTERM ends the node with exit code 0")
 
 
-def damaged_log(binary, directory):
+def test_a_damaged_log_needs_accept_loss(binary, directory):
     """With a changed byte in the last write, a node starts only with --accept-loss."""
     node = Node(binary, directory).started()
     connection = Connection(node.port)
@@ -182,7 +176,7 @@ def damaged_log(binary, directory):
     require(node.terminate() == 0, "SIGTERM ends the node with exit code 0")
 
 
-def wiped(binary, directory):
+def test_a_wiped_node_cannot_rejoin(binary, directory):
     cluster = Cluster(binary, directory).start()
     leader = cluster.leader()
     connection = Connection(leader.port)
@@ -210,7 +204,7 @@ def wiped(binary, directory):
     require(connection.ask("GET", "after1") == b"$1\r\n1\r\n", "the cluster still serves reads")
 
 
-def late_shards_stop_no_cluster(binary, directory):
+def test_late_shards_stop_no_cluster(binary, directory):
     """A cluster with 16 shards gets `shards = 1`, node by node."""
     Path(directory, "mneme.toml").write_text("shards = 1")
     cluster = Cluster(binary, directory, shards=16).start()
@@ -222,16 +216,3 @@ def late_shards_stop_no_cluster(binary, directory):
         log = Path(node.log).read_text()
         require("no effect: the cluster has 16 shards" in log, "the cluster keeps its shards")
     cluster.kill()
-
-
-def test(binary, arguments):
-    directory = harness.temporary_directory()
-    for part in (version, flags, config_file, places, formats, damaged_log, wiped, late_shards_stop_no_cluster):
-        here = os.path.join(directory, part.__name__)
-        os.mkdir(here)
-        print(part.__name__, flush=True)
-        part(binary, here)
-
-
-if __name__ == "__main__":
-    harness.main(test, 120)

@@ -1,7 +1,4 @@
-#!/usr/bin/python3
 """Tests the cluster secret: a connection without it learns nothing and changes nothing, and a node with it can join.
-
-    tests/real/strangers.py build/release/mneme
 
 Also tests how a secret is created, the errors if it is missing or wrong, and its replacement while the cluster serves
 clients. core/protocol/handshake.h describes the messages.
@@ -14,10 +11,10 @@ import socket
 import stat
 import struct
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import pytest
+
 import harness
 from harness import Cluster, Connection, Node, require
 from support.cluster_operator import Operator
@@ -45,7 +42,23 @@ def read(path):
         return f.read()
 
 
-def people(binary, directory):
+@pytest.fixture(scope="module")
+def cluster(binary):
+    directory = harness.temporary_directory()
+    secret = make_secret(binary, directory, "secret")
+    cluster = Cluster(binary, directory, flags=["--secret-file", secret])
+    cluster.secret = secret
+    yield cluster.start()
+    for node in cluster.nodes:
+        require(node.terminate() == 0, "SIGTERM ends the node")
+
+
+@pytest.fixture
+def operator(binary, cluster):
+    return Operator(binary, cluster.nodes[1].port)
+
+
+def test_secrets_are_created_and_checked(binary, directory):
     first, second = (read(make_secret(binary, directory, name)) for name in ("one", "two"))
     require(len(first) == 65 and first != second, f"each secret is new and has 256 bits: {first!r} {second!r}")
     require(stat.S_IMODE(os.stat(directory + "/one").st_mode) == 0o600,
@@ -118,7 +131,7 @@ def terms(cluster):
     return {n.id: {g: int(told["term"]) for g, told in n.groups().items()} for n in cluster.nodes}
 
 
-def strangers(binary, directory, cluster, operator):
+def test_a_stranger_learns_and_changes_nothing(binary, directory, cluster, operator):
     port = cluster.nodes[0].port
     greeting = overheard_greeting(binary, directory)
     cluster_id = struct.pack("<Q", int(operator.status()["cluster"], 16))
@@ -153,7 +166,7 @@ def strangers(binary, directory, cluster, operator):
     print(f"  {len(nonces)} connections without the secret learnt only nonces; the latest term is {latest}", flush=True)
 
 
-def crowd(cluster):
+def test_unfinished_handshakes_keep_no_node_out(cluster):
     """Many connections that begin a peer handshake and do not continue it do not prevent nodes from connecting."""
     victim = cluster.nodes[2]
     require(victim.terminate() == 0, "SIGTERM ends the node")
@@ -179,7 +192,7 @@ def crowd(cluster):
         s.close()
 
 
-def joining(binary, directory, cluster, operator):
+def test_only_a_node_with_the_secret_joins(binary, directory, cluster, operator):
     wrong = make_secret(binary, directory, "wrong")
     join = f"127.0.0.1:{cluster.nodes[0].port}"
     stranger = Node(binary, directory, 4, join=join, flags=["--secret-file", wrong])
@@ -196,7 +209,7 @@ def joining(binary, directory, cluster, operator):
     operator.json("remove", "4")
 
 
-def alone(binary, directory):
+def test_no_node_joins_one_without_a_secret(binary, directory):
     """No node can join one that was started without a secret."""
     single = Node(binary, directory, 6)
     single.environment = {"MNEME_SECRET": None}
@@ -209,7 +222,7 @@ def alone(binary, directory):
     require(single.terminate() == 0, "SIGTERM ends the node")
 
 
-def rotation(binary, directory, cluster):
+def test_the_secret_is_replaced_while_the_cluster_serves(binary, directory, cluster):
     """Replaces the secret: restarts all nodes one by one with both secrets, then all again with only the new one."""
     old = read(cluster.secret)
     new = read(make_secret(binary, directory, "new"))
@@ -226,29 +239,3 @@ def rotation(binary, directory, cluster):
                 "its groups have leaders"
             )
     require(Connection(cluster.nodes[0].port).ask("GET", "restarts") == b"$1\r\n6\r\n", "every INCR is counted")
-
-
-def test(binary, arguments):
-    directory = harness.temporary_directory()
-    print("people", flush=True)
-    people(binary, directory)
-    secret = make_secret(binary, directory, "secret")
-    cluster = Cluster(binary, directory, flags=["--secret-file", secret])
-    cluster.secret = secret
-    cluster.start()
-    operator = Operator(binary, cluster.nodes[1].port)
-    for part, *given in (
-        (strangers, binary, directory, cluster, operator),
-        (crowd, cluster),
-        (joining, binary, directory, cluster, operator),
-        (alone, binary, directory),
-        (rotation, binary, directory, cluster),
-    ):
-        print(part.__name__, flush=True)
-        part(*given)
-    for node in cluster.nodes:
-        require(node.terminate() == 0, "SIGTERM ends the node")
-
-
-if __name__ == "__main__":
-    harness.main(test, 150)

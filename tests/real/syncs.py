@@ -1,7 +1,4 @@
-#!/usr/bin/python3
 """Tests with system-call traces of three nodes that a majority has synced every SET before it is acknowledged.
-
-    tests/real/syncs.py build/release/mneme
 
 Every node runs under strace, with blocking disk I/O so that strace sees its syncs. Each SET has a unique key, which the
 test looks for in the writes of each node. A node counts if such a write was synced, by fdatasync() of the same file or
@@ -9,13 +6,12 @@ by pwritev2() with RWF_DSYNC, and the sync had returned before the leader began 
 the same clock.
 """
 
-import os
 import re
 import shutil
-import sys
 import time
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import pytest
+
 import harness
 from harness import Cluster, Connection, require
 
@@ -68,13 +64,12 @@ def synced_at(calls, key):
     return None
 
 
-def test(binary, arguments):
+def test_a_majority_syncs_before_the_reply(binary, directory):
     strace = shutil.which("strace")
     if not strace:
-        return "strace not found (apt install strace)"
-    directory = harness.temporary_directory()
+        pytest.skip("strace not found (apt install strace)")
     if harness.run([strace, "-o", directory + "/probe", "true"]).returncode != 0:
-        return "strace is not permitted to trace processes here"
+        pytest.skip("strace is not permitted to trace processes here")
 
     def wrapper(id):
         calls = "pwrite64,pwritev,pwritev2,write,writev,fdatasync,fsync,sendto,sendmsg,recvfrom"
@@ -121,7 +116,3 @@ def test(binary, arguments):
         f"{SETS} SETs: each was synced by a majority before its reply, by {sum(counts) / len(counts):.2f} nodes on "
         f"average, {min(margins) * 1e6:.0f} to {max(margins) * 1e6:.0f} us before"
     )
-
-
-if __name__ == "__main__":
-    harness.main(test, 120)

@@ -1,20 +1,16 @@
-#!/usr/bin/python3
 """Plays the simulator's transcripts against Debian's redis-server, which shows that their replies are right.
 
-    tests/real/transcripts.py build/release/mneme [--record] [--node] [NAME...]
-
-sim/store/scripts/README.md specifies the format. NAME is a file of commands/ there, such as `lists`.
+sim/store/scripts/README.md specifies the format. Each file of commands/ there is a test: `-k lists` plays one.
 With --node, a node takes the place of Redis. With --record, each line that ends in an arrow gets Redis's reply.
 Scripts with the mark [Valkey] need valkey-server 9.1, and are left out if it is not installed.
 """
-import argparse
 import re
 import shutil
-import sys
 import time
 from pathlib import Path
 
-sys.path.insert(0, __file__.rsplit("/", 1)[0])
+import pytest
+
 import harness
 
 FOLDER = Path(__file__).resolve().parents[2] / "sim" / "store" / "scripts" / "commands"
@@ -156,23 +152,17 @@ def play_file(file, ports, record):
         file.write_text("\n== ".join([head, *sections])[1:])
 
 
-def test(binary, arguments):
-    parser = argparse.ArgumentParser()
-    server = parser.add_mutually_exclusive_group()
-    server.add_argument("--record", action="store_true")
-    server.add_argument("--node", action="store_true")
-    parser.add_argument("names", nargs="*")
-    options = parser.parse_args(arguments)
-    if options.node:
-        port = valkey = harness.Node(binary, harness.temporary_directory()).started().port
-    elif shutil.which("redis-server"):
-        _, port = harness.start_redis(harness.temporary_directory())
-        valkey = shutil.which("valkey-server") and harness.start_redis(harness.temporary_directory(), "valkey-server")[1]
+@pytest.fixture(scope="module")
+def ports(option, request):
+    if option("node"):
+        harness.require(not option("record"), "--record takes the replies of Redis, so it excludes --node")
+        port = valkey = request.getfixturevalue("start_node")().port
     else:
-        return "redis-server not found (apt install redis-server)"
-    for file in [FOLDER / f"{name}.txt" for name in options.names] or sorted(FOLDER.glob("*.txt")):
-        play_file(file, (valkey, port), options.record)
+        _, port = harness.start_redis(harness.temporary_directory(), request.getfixturevalue("server"))
+        valkey = shutil.which("valkey-server") and harness.start_redis(harness.temporary_directory(), "valkey-server")[1]
+    return valkey, port
 
 
-if __name__ == "__main__":
-    harness.main(test, 60)
+@pytest.mark.parametrize("file", sorted(FOLDER.glob("*.txt")), ids=lambda file: file.stem)
+def test_all_replies_match(file, ports, option):
+    play_file(file, ports, option("record"))

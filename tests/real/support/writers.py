@@ -24,6 +24,10 @@ class Writer(threading.Thread):
         except Exception as error:  # shown by the main thread
             self.crash = error
 
+    def stop(self):
+        self.ending = True
+        self.join(30)
+
     def work(self):
         connection = None
         at = self.number
