@@ -20,6 +20,7 @@ import pytest
 
 import harness
 from support import namespace
+from support.capped_nodes import cannot_be_capped
 from support.layouts import SHARDS, Store
 from support.redis_servers import Redis
 
@@ -90,6 +91,13 @@ def binary(option):
 
 
 @pytest.fixture(scope="session")
+def memory_can_be_capped(binary):
+    """Skips the test if the binary cannot run under the `ulimit -d` of support/capped_nodes.py."""
+    if reason := cannot_be_capped(binary):
+        pytest.skip(reason)
+
+
+@pytest.fixture(scope="session")
 def built_program(binary):
     """built_program("tests/type_model") returns the path of another program of the binary's build folder."""
     def path_of(name):
@@ -139,6 +147,15 @@ def start_cluster(binary):
 def start_redis(server):
     """start_redis(*flags) returns a started Redis, which is also a connection to it."""
     return Redis
+
+
+@pytest.fixture
+def redis_7_0(server, start_redis, monkeypatch):
+    """A started Redis 7.0. Skips the test with another version, whose error texts and events differ."""
+    if " v=7.0." not in harness.run([server, "--version"]).stdout:
+        pytest.skip(f"{server} is not Redis 7.0")
+    monkeypatch.setenv("LC_ALL", "C")  # Redis compares strings by its locale
+    return start_redis("--hz", 100)
 
 
 @pytest.fixture(scope="module", params=[1, SHARDS], ids=lambda shards: f"shards={shards}")

@@ -24,6 +24,7 @@ from support.admin import add_admin_ports
 
 MEMORY = "230mb"
 CAP_KIB = 512 * 1024
+CAPPED = ["sh", "-c", f'ulimit -c 0 && ulimit -d {CAP_KIB} && exec "$@"', "sh"]  # a wrapper for harness.Node
 PATIENCE = 120  # seconds
 # No reply is UNCERTAIN merely because the machine is busy.
 FLAGS = ["--max-memory", MEMORY, "--request-timeout", "60000"]
@@ -94,8 +95,7 @@ class CappedNodes(Cluster):
     def __init__(self, binary, count=1, share=1.0, stall_limit=10, shards=1, flags=()):
         self.share, self.stall_limit = share, stall_limit
         flags = [*FLAGS, *flags]
-        super().__init__(binary, count=count, shards=shards, flags=flags,
-                         wrapper=lambda _: ["sh", "-c", f'ulimit -c 0 && ulimit -d {CAP_KIB} && exec "$@"', "sh"])
+        super().__init__(binary, count=count, shards=shards, flags=flags, wrapper=lambda _: CAPPED)
         add_admin_ports(self.nodes)
         self.names = ()  # of the data that was loaded last
         self.is_unchanged = False  # the nodes run, and have that data
