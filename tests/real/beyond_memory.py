@@ -1,20 +1,17 @@
-#!/usr/bin/python3
 """Tests a node that has five times more data than --max-memory.
 
-    tests/real/beyond_memory.py build/release/mneme [--memory MIB] [--rounds N] [--seed N]
-
 The node loses no acknowledged write when it is killed again and again, and stays within its memory. Deleting keys
-frees disk space. A hash of long values outgrows the memory. The long form is --memory 100 --rounds 200.
+frees disk space. A hash of long values outgrows the memory. The long form is --memory=100 --rounds=200.
 """
 
-import argparse
 import os
 import random
-import sys
 import time
 
+import pytest
+
 import harness
-from harness import Closed, Connection, Node, bulk, request, require
+from harness import Closed, Connection, bulk, request
 
 MIB = 1 << 20
 OK = b"+OK\r\n"
@@ -65,10 +62,10 @@ class Workload:
             before_replies()
         for place, version in changes:
             reply = connection.reply()[0]
-            require(reply in (OK, b":0\r\n", b":1\r\n"), f"a write of {place} is answered by {reply!r}")
+            assert reply in (OK, b":0\r\n", b":1\r\n"), f"a write of {place} is answered by {reply!r}"
             self.possible[place] = {version}
         reply = connection.reply()[0]
-        require(reply == b":%d\r\n" % self.counts_sent, f"INCR number {self.counts_sent} is answered by {reply!r}")
+        assert reply == b":%d\r\n" % self.counts_sent, f"INCR number {self.counts_sent} is answered by {reply!r}"
         self.counted = self.counts_sent
 
     def write_all(self, places, deleted=0.0):
@@ -84,11 +81,11 @@ class Workload:
             for place, reply in zip(part, connection.ask_all(part)):
                 value = bulk(reply)
                 version = value and int(value[:12])
-                require(version in self.possible[place] and (value is None or value == self.value(version)),
-                        f"{place} has version {version}, but may have only {self.possible[place]}")
+                assert version in self.possible[place] and (value is None or value == self.value(version)), (
+                    f"{place} has version {version}, but may have only {self.possible[place]}")
                 self.possible[place] = {version}
         count = int(bulk(connection.ask("GET", "counter")))
-        require(self.counted <= count <= self.counts_sent, f"the counter is {count} after {self.counted} INCRs")
+        assert self.counted <= count <= self.counts_sent, f"the counter is {count} after {self.counted} INCRs"
         self.counted = self.counts_sent = count
         connection.close()
 
@@ -96,12 +93,12 @@ class Workload:
         self.check(self.keys + self.fields)
         expected = sum(self.possible[key] != {None} for key in self.keys) + 2
         size = Connection(self.node.port).ask("DBSIZE")
-        require(size == b":%d\r\n" % expected, f"there are {expected} keys, but DBSIZE replies {size!r}")
+        assert size == b":%d\r\n" % expected, f"there are {expected} keys, but DBSIZE replies {size!r}"
 
     def check_memory(self):
         self.peak_kib = max(self.peak_kib, self.node.resident_kib(peak=True))
-        require(self.peak_kib * 1024 <= self.most_memory,
-                f"the node took {self.peak_kib} KiB instead of at most {self.most_memory // 1024}")
+        assert self.peak_kib * 1024 <= self.most_memory, (
+            f"the node took {self.peak_kib} KiB instead of at most {self.most_memory // 1024}")
 
     def write_until_killed(self):
         """Kills the node while it has writes that it has not acknowledged. Returns all written places."""
@@ -118,7 +115,7 @@ class Workload:
             try:
                 self.write(connection, places, 0.02, None if left else kill)
             except Closed:
-                require(left == 0, f"the node has closed the connection: {self.node.output()}")
+                assert left == 0, f"the node has closed the connection: {self.node.output()}"
         connection.close()
         return sorted(written)
 
@@ -137,7 +134,7 @@ def kills_lose_nothing(binary, workload, rounds):
     workload.check_all()
     workload.check_memory()
     storage = node.info("storage")
-    require(int(storage["cached_keys"]) < len(workload.keys) / 4, f"most keys are only on disk: {storage}")
+    assert int(storage["cached_keys"]) < len(workload.keys) / 4, f"most keys are only on disk: {storage}"
     print(f"  {rounds} kills, {workload.versions} writes, at most {workload.peak_kib // 1024} MiB resident", flush=True)
 
 
@@ -153,7 +150,7 @@ def sorted_bytes(node):
 
 def deleting_frees_space(workload):
     node, data = workload.node, 5 * workload.memory
-    require(sorted_bytes(node) > 0.8 * data, f"the files have the data: {sorted_bytes(node)} of {data} bytes")
+    assert sorted_bytes(node) > 0.8 * data, f"the files have the data: {sorted_bytes(node)} of {data} bytes"
     workload.write_all([key for i, key in enumerate(workload.keys) if i % 10 != 0], deleted=1)
     harness.wait_until(lambda: sorted_bytes(node) < 0.4 * data, 60, "the files shrink after 90 % of the keys are gone")
     workload.write_all(workload.keys[:1000])
@@ -164,33 +161,26 @@ def deleting_frees_space(workload):
 def hash_outgrows_memory(workload):
     connection, value = Connection(workload.node.port), workload.noise[:50_000]
     for field in range(workload.memory // len(value) + 1):
-        require(connection.ask("HSET", "growing", field, value) == b":1\r\n", f"the hash takes field {field}")
-    require(bulk(connection.ask("HGET", "growing", 0)) == value, "the hash can be read")
+        assert connection.ask("HSET", "growing", field, value) == b":1\r\n", f"the hash takes field {field}"
+    assert bulk(connection.ask("HGET", "growing", 0)) == value, "the hash can be read"
     # The large values do not fit into the gaps that evicted keys leave, so the node exceeds its budget for a moment.
     harness.wait_until(lambda: workload.node.resident_kib() * 1024 <= workload.most_memory, 20,
                        "the node returns to its budget")
 
 
-def test(binary, arguments):
-    memory = options.memory * MIB
-    flags = ["--max-memory", f"{options.memory}mb", "--no-balance"]
+@pytest.mark.timeout(0)  # the options scale the test
+def test_a_node_serves_five_times_its_memory(binary, start_node, option):
+    memory_mib = option("memory", 24)
+    memory = memory_mib * MIB
+    flags = ["--max-memory", f"{memory_mib}mb", "--no-balance"]
     if memory < LEAST_KEPT_BUDGET:
         flags += ["--segment", "8"]  # a start reads a whole segment into memory
-    node = Node(binary, harness.temporary_directory(), flags=flags)
-    workload = Workload(node.started(), memory, options.seed)
-    kills_lose_nothing(binary, workload, options.rounds)
+    node = start_node(*flags)
+    workload = Workload(node, memory, option("seed", 1))
+    kills_lose_nothing(binary, workload, option("rounds", 3))
     deleting_frees_space(workload)
     hash_outgrows_memory(workload)
-    require(Connection(node.port).ask("FLUSHALL") == OK, "FLUSHALL succeeds")
+    assert Connection(node.port).ask("FLUSHALL") == OK, "FLUSHALL succeeds"
     harness.wait_until(lambda: sorted_bytes(node) < MIB, 60, "the files are removed after FLUSHALL")
-    require(node.terminate() == 0, "SIGTERM ends the node")
+    assert node.terminate() == 0, "SIGTERM ends the node"
     harness.require_intact(binary, node.data)
-
-
-if __name__ == "__main__":
-    parser = argparse.ArgumentParser()
-    parser.add_argument("--memory", type=int, default=24)
-    parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--seed", type=int, default=1)
-    options = parser.parse_args(sys.argv[2:])
-    harness.main(test, 120 + options.memory * (3 + options.rounds // 4))

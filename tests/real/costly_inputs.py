@@ -1,10 +1,6 @@
-#!/usr/bin/python3
 """Tests requests that have ended or stalled release 0bb4e8c, on nodes with little memory (capped_nodes.py).
 
-    tests/real/costly_inputs.py build/release/mneme [NAME...]
-
-Each must get its right result, and the nodes must start again. script/bench measures the seconds of the same inputs.
-`old-pipeline` takes long, and runs only if it is named.
+Each must get its right result, and the nodes must start again.
 """
 
 import dataclasses
@@ -16,10 +12,14 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import pytest
+
 import harness
-from harness import request, require
-from support.capped_nodes import PATIENCE, CappedNodes, cannot_be_capped, cpu_seconds
+from harness import request
+from support.capped_nodes import PATIENCE, CappedNodes, cpu_seconds
 from support.costly_commands import MAX_VALUE, NAMES_A_LIMIT, Recipe, key, long_word
+
+pytestmark = pytest.mark.usefixtures("memory_can_be_capped")
 
 # The data directory of a single node of 0bb4e8c that has died of setbits(150), and again at each start.
 WEDGED = Path(__file__).parents[1] / "golden" / "wedged" / "setbits-0bb4e8c.tar.xz"
@@ -43,28 +43,28 @@ def large_scripts():
 
 
 def succeeds(cost):
-    require(not cost.answer.errors, f"the errors are {cost.answer.errors}")
+    assert not cost.answer.errors, f"the errors are {cost.answer.errors}"
 
 
 def replies(expected):
     def judge(cost):
-        require(cost.answer.head == expected, f"the replies are {cost.answer.head[:300]!r}")
+        assert cost.answer.head == expected, f"the replies are {cost.answer.head[:300]!r}"
     return judge
 
 
 def replies_or_names_a_limit(cost):
     errors = cost.answer.errors
-    require(all(NAMES_A_LIMIT.search(error) for error in errors), f"an error names no limit: {errors}")
+    assert all(NAMES_A_LIMIT.search(error) for error in errors), f"an error names no limit: {errors}"
 
 
 def done_or_undone(cost):
     replies_or_names_a_limit(cost)
-    require(cost.changed != bool(cost.answer.errors), f"changed: {cost.changed}, errors: {cost.answer.errors}")
+    assert cost.changed != bool(cost.answer.errors), f"changed: {cost.changed}, errors: {cost.answer.errors}"
 
 
 def undone(cost):
     done_or_undone(cost)
-    require(cost.answer.errors, f"the reply is {cost.answer.head[:300]!r}")
+    assert cost.answer.errors, f"the reply is {cost.answer.head[:300]!r}"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -75,12 +75,11 @@ class Input:
     data: tuple = ()
     cold: bool = False
     nodes: int = 1
-    target: float | None = None  # CPU seconds, for script/bench
 
 
 def endless(name, step, data=()):
     source = f"redis.call('SET', KEYS[1] .. 'new', 1) while true do {step} end"
-    return Input(name, lambda: script(source), undone, data, target=2)
+    return Input(name, lambda: script(source), undone, data)
 
 
 INPUTS = [
@@ -98,8 +97,8 @@ INPUTS = [
     Input("command-info", lambda: request("COMMAND", "INFO", *["xgroup"] * 60_000), replies_or_names_a_limit),
     Input("script-replies", lambda: script(long_word("long_reply")) * 20, replies_or_names_a_limit),
     Input("command-pattern", lambda: request("COMMAND", "LIST", "FILTERBY", "PATTERN", long_word("long_pattern")),
-          replies_or_names_a_limit, target=2),
-    Input("endless-length", lambda: script(long_word("sparse")), undone, target=2),
+          replies_or_names_a_limit),
+    Input("endless-length", lambda: script(long_word("sparse")), undone),
     endless("endless-packed-read", "redis.call('HGET', KEYS[1] .. 'packed_hash', 'absent')", ("packed_hash",)),
     endless("endless-packed-write", "redis.call('HINCRBY', KEYS[1] .. 'packed_hash', 1, 1)", ("packed_hash",)),
     endless("endless-packed-union", "redis.call('SINTERCARD', 2, KEYS[1] .. 'packed_set', KEYS[1] .. 'packed_set')",
@@ -108,43 +107,42 @@ INPUTS = [
     Input("cold-script",
           lambda: script(f"local sum = 0 for n = 1, {COLD_KEYS} do "
                          "sum = sum + redis.call('GET', KEYS[1] .. 'keys' .. n) end return sum"),
-          replies(b":%d\r\n" % sum(range(COLD_KEYS + 1))), ("keys",), cold=True, target=1),
+          replies(b":%d\r\n" % sum(range(COLD_KEYS + 1))), ("keys",), cold=True),
 ]
 
 
-def try_inputs(binary, inputs):
-    """Yields each input with its Cost."""
-    clusters = {count: CappedNodes(binary, count, stall_limit=5) for count in {one.nodes for one in inputs}}
-    try:
-        for one in inputs:
-            nodes = clusters[one.nodes]
-            nodes.load(one.data)
-            if one.cold:
-                nodes.evict()
-            cost = nodes.measure(one.request())
-            require(not cost.answer.closed and cost.answer.size > 0, f"{one.name} gets no reply")
-            one.judge(cost)
-            if cost.has_written:
-                nodes.restart()
-            yield one, cost
-    finally:
-        for nodes in clusters.values():
-            nodes.kill()
+@pytest.fixture(scope="module")
+def clusters(binary):
+    """CappedNodes by their number of nodes. Each builds a set of data only once."""
+    return {count: CappedNodes(binary, count, stall_limit=5) for count in {one.nodes for one in INPUTS}}
 
 
-def wedged_directory_opens(binary):
+@pytest.mark.parametrize("one", INPUTS, ids=lambda one: one.name)
+def test_a_costly_input_gets_its_result(clusters, one):
+    nodes = clusters[one.nodes]
+    nodes.load(one.data)
+    if one.cold:
+        nodes.evict()
+    cost = nodes.measure(one.request())
+    print(f"  {cost.cpu:.2f} CPU s, {cost.stall:.2f} s without /livez, {cost.peak_mib} MiB",
+          *(error[:100].decode() for error in cost.answer.errors[:1]))
+    assert not cost.answer.closed and cost.answer.size > 0, f"{one.name} gets no reply"
+    one.judge(cost)
+    if cost.has_written:
+        nodes.restart()
+
+
+def test_a_directory_that_ended_each_start_opens(binary):
     nodes = CappedNodes(binary)
     node = nodes.nodes[0]
     with tarfile.open(WEDGED) as archive:
         archive.extractall(nodes.directory)
     shutil.move(os.path.join(nodes.directory, "wedged"), node.data)
     nodes.start()
-    bits = node.connect(PATIENCE).ask("BITCOUNT", "b")
-    require(bits == b":%d\r\n" % WEDGED_BITS, f"BITCOUNT in the wedged directory -> {bits!r}")
-    nodes.kill()
+    assert node.connect(PATIENCE).call("BITCOUNT", "b") == WEDGED_BITS
 
 
-def crowd_is_served(binary):
+def test_a_crowd_with_long_values_is_served(binary):
     """48 clients write long values at once, through three nodes and into 16 shards."""
     # On a busy machine, leaders would give way because they seem starved, and some outcomes could be unknown.
     nodes = CappedNodes(binary, 3, shards=16, flags=["--election-timeout", "8000"])
@@ -157,11 +155,10 @@ def crowd_is_served(binary):
     with ThreadPoolExecutor(48) as clients:
         replies = set(clients.map(write, range(48)))
     nodes.require_alive()
-    require(replies == {b"+OK\r\n"}, f"the replies are {replies}")
-    nodes.kill()
+    assert replies == {b"+OK\r\n"}, f"the replies are {replies}"
 
 
-def signal_is_handled(binary):
+def test_sigterm_undoes_an_endless_script(binary):
     """SIGTERM ends a node in the midst of an endless script. The script has no effect, also after the next start."""
     nodes = CappedNodes(binary)
     nodes.start()
@@ -169,27 +166,6 @@ def signal_is_handled(binary):
     before = cpu_seconds(node)
     connection.send(script(b"redis.call('SET', 'begun', 1) " + long_word("sparse")) * 3)
     harness.wait_until(lambda: cpu_seconds(node) > before + 0.1, PATIENCE, "the script runs")
-    require(node.terminate() == 0, "SIGTERM ends the node with exit code 0")
+    assert node.terminate() == 0, "SIGTERM ends the node with exit code 0"
     nodes.start()
-    require(nodes.connect().ask("EXISTS", "begun") == b":0\r\n", "the script is undone")
-    nodes.kill()
-
-
-OTHERS = {"wedged": wedged_directory_opens, "crowd": crowd_is_served, "signal": signal_is_handled}
-
-
-def test(binary, names):
-    if reason := cannot_be_capped(binary):
-        return reason
-    unknown = set(names) - {*OTHERS, *(one.name for one in INPUTS)}
-    require(not unknown, f"there are no inputs {unknown}")
-    for one, cost in try_inputs(binary, [one for one in INPUTS if one.name in names or not names]):
-        print(f"  {one.name:24} {cost.cpu:6.2f} CPU s, {cost.stall:5.2f} without /livez, {cost.peak_mib:4} MiB",
-              *(error[:100].decode() for error in cost.answer.errors[:1]), flush=True)
-    for name, other in OTHERS.items():
-        if name in (names or ["wedged", "crowd", "signal"]):
-            other(binary)
-
-
-if __name__ == "__main__":
-    harness.main(test, 230)
+    assert nodes.connect().ask("EXISTS", "begun") == b":0\r\n", "the script is undone"

@@ -1,14 +1,13 @@
-"""Tests that a cluster without flags is one Redis: its shards, what it calls itself, its replicas, and INFO keyspace.
-
-usage: default_cluster.py MNEME
-"""
+"""Tests that a cluster without flags is one Redis: its shards, its reported mode, its replicas and INFO keyspace."""
 
 import os
 import re
 import signal
 
+import pytest
+
 import harness
-from harness import Cluster, Node, bulk, require, wait_until
+from harness import Node, wait_until
 
 PATIENCE = 60
 
@@ -25,8 +24,8 @@ def mode(node):
     """What HELLO, INFO and CLUSTER say, which must agree."""
     connection = node.connect(PATIENCE)
     is_cluster = b"$7\r\ncluster\r\n" in connection.ask("HELLO", 2)
-    require((b"cluster_enabled:1" in connection.ask("INFO", "cluster")) == is_cluster, "INFO agrees with HELLO")
-    require((b"disabled" not in connection.ask("CLUSTER", "SLOTS")) == is_cluster, "CLUSTER agrees with HELLO")
+    assert (b"cluster_enabled:1" in connection.ask("INFO", "cluster")) == is_cluster, "INFO agrees with HELLO"
+    assert (b"disabled" not in connection.ask("CLUSTER", "SLOTS")) == is_cluster, "CLUSTER agrees with HELLO"
     return "cluster" if is_cluster else "standalone"
 
 
@@ -34,15 +33,13 @@ def dump(node, *section):
     """As dump tools do: asks INFO for the databases, and scans each."""
     connection = node.connect(PATIENCE)
     found = {}
-    for database, count in re.findall(rb"db(\d+):keys=(\d+)", bulk(connection.ask("INFO", *section))):
+    for database, count in re.findall(rb"db(\d+):keys=(\d+)", connection.call("INFO", *section)):
         connection.ask("SELECT", database)
         keys, cursor = set(), None
         while cursor != b"0":
-            connection.send(harness.request("SCAN", cursor or 0, "COUNT", 100))
-            (raw, _), (_, page) = connection.reply()[1]
-            cursor = bulk(raw)
-            keys |= {bulk(key) for key, _ in page}
-        require(len(keys) == int(count) == int(connection.ask("DBSIZE")[1:]), "INFO, SCAN and DBSIZE agree")
+            cursor, page = connection.call("SCAN", cursor or 0, "COUNT", 100)
+            keys.update(page)
+        assert len(keys) == int(count) == connection.call("DBSIZE"), "INFO, SCAN and DBSIZE agree"
         found[int(database)] = keys
     return found
 
@@ -52,9 +49,9 @@ def dumps_are_whole(nodes):
     writer = nodes[0].connect(PATIENCE)
     for database, keys in expected.items():
         replies = writer.ask_all([["SELECT", database], *(["SET", key, "v"] for key in keys)])
-        require(set(replies) == {b"+OK\r\n"}, f"the keys are written: {set(replies)}")
+        assert set(replies) == {b"+OK\r\n"}, f"the keys are written: {set(replies)}"
     for node in nodes:
-        require(dump(node, "keyspace") == expected, f"a dump through node {node.id} has all keys")
+        assert dump(node, "keyspace") == expected, f"a dump through node {node.id} has all keys"
         wait_until(lambda: b"db9:keys=59," in node.connect(PATIENCE).ask("INFO"), PATIENCE, "plain INFO counts them")
 
 
@@ -62,12 +59,12 @@ def joined(binary, first, number, flags=()):
     return Node(binary, os.path.dirname(first.data), number, join=first.address, flags=flags).started(PATIENCE)
 
 
-def three_founders(binary):
-    cluster = Cluster(binary, shards=None, balance=True).start()
+def test_three_founders_are_one_standalone_redis(binary, start_cluster):
+    cluster = start_cluster(shards=None, balance=True)
     first = cluster.nodes[0]
-    require(voters(status(binary, first)) == [[1, 2, 3]] * 2, "three founders have one shard")
+    assert voters(status(binary, first)) == [[1, 2, 3]] * 2, "three founders have one shard"
     nodes = [*cluster.nodes, joined(binary, first, 4)]
-    require({mode(node) for node in nodes} == {"standalone"}, "all nodes call the cluster standalone")
+    assert {mode(node) for node in nodes} == {"standalone"}, "all nodes call the cluster standalone"
     dumps_are_whole(nodes)
     wait_until(lambda: "reshard --shards 4" in status(binary, first).get("advice", ""), PATIENCE,
                "status advises a reshard")
@@ -82,28 +79,29 @@ def three_founders(binary):
     for node in set(nodes) - {asked}:
         node.process.send_signal(signal.SIGSTOP)
     connection = asked.connect(PATIENCE)
-    require(connection.ask("INFO", "keyspace").startswith(b"-CLUSTERDOWN"), "without a quorum, no counts are made up")
+    assert connection.ask("INFO", "keyspace").startswith(b"-CLUSTERDOWN"), "without a quorum, no counts are made up"
     info = connection.ask("INFO")
-    require(b"redis_version" in info, "but health checks get their answer")
-    require(info.count(b":keys=") == 16, "which calls no database empty")
+    assert b"redis_version" in info, "but health checks get their answer"
+    assert info.count(b":keys=") == 16, "which calls no database empty"
 
 
-def five_founders(binary):
-    cluster = Cluster(binary, count=5, shards=None, balance=True).start()
+def test_five_founders_are_a_cluster_of_five_shards(binary, start_cluster):
+    cluster = start_cluster(count=5, shards=None, balance=True)
     state = status(binary, cluster.nodes[0])
-    require([len(nodes) for nodes in voters(state)] == [3] * 6, f"five founders have five shards: {state}")
-    require({mode(node) for node in cluster.nodes} == {"cluster"}, "all nodes call that a cluster")
+    assert [len(nodes) for nodes in voters(state)] == [3] * 6, f"five founders have five shards: {state}"
+    assert {mode(node) for node in cluster.nodes} == {"cluster"}, "all nodes call that a cluster"
     dumps_are_whole(cluster.nodes)
 
 
-def grows(binary, flags, replicas):
-    first = Node(binary, harness.temporary_directory(), flags=flags).started()
+@pytest.mark.parametrize("flags, replicas", [([], 3), (["--copies", "1"], 1)], ids=["default", "copies=1"])
+def test_a_grown_node_stays_standalone_and_gets_its_replicas(binary, start_node, flags, replicas):
+    first = start_node(*flags)
     second = joined(binary, first, 2)
     wait_until(lambda: [one["state"] for one in status(binary, first).get("nodes", [])] == ["up", "up"], PATIENCE,
                "the second node is up")
     if replicas == 3:
         state = status(binary, first)
-        require(voters(state) == [[1], [1]] and not state["plan"], f"nothing moves to the second node: {state}")
+        assert voters(state) == [[1], [1]] and not state["plan"], f"nothing moves to the second node: {state}"
     third = joined(binary, first, 3)
 
     def has_settled():
@@ -112,21 +110,9 @@ def grows(binary, flags, replicas):
         return is_up and state["copies"] == replicas and [len(nodes) for nodes in voters(state)] == [replicas] * 2
 
     wait_until(has_settled, PATIENCE, f"each shard has {replicas} replicas")
-    require({mode(node) for node in (first, second, third)} == {"standalone"}, "the grown cluster is standalone")
+    assert {mode(node) for node in (first, second, third)} == {"standalone"}, "the grown cluster is standalone"
     if replicas == 3:
-        require(first.connect(PATIENCE).ask("SET", "kept", 1) == b"+OK\r\n", "the cluster takes a write")
+        assert first.connect(PATIENCE).ask("SET", "kept", 1) == b"+OK\r\n", "the cluster takes a write"
         first.kill()
         wait_until(lambda: third.connect(PATIENCE).ask("GET", "kept") == b"$1\r\n1\r\n", PATIENCE,
                    "the write outlasts the first node")
-
-
-def test(binary, arguments):
-    parts = [three_founders, five_founders, lambda binary: grows(binary, [], 3),
-             lambda binary: grows(binary, ["--copies", "1"], 1)]
-    for part in parts:
-        since = harness.mark()
-        part(binary)
-        harness.clean_up(since)
-
-
-harness.main(test, 180)

@@ -1,21 +1,21 @@
-#!/usr/bin/python3
 """Tests real nodes under many long or greedy requests at once.
 
-usage: greedy_requests.py MNEME GREEDY_REQUESTS [CASE...]
-
-GREEDY_REQUESTS is the program of tests/greedy, which derives the requests from the grammar of the commands.
+The program greedy_requests (tests/greedy) derives the requests from the grammar of the commands.
 """
 import contextlib
 import subprocess
 import threading
 import time
 
+import pytest
+
 import harness
-from harness import require
-from support.capped_nodes import PATIENCE, CappedNodes, cannot_be_capped
+from support.capped_nodes import PATIENCE, CappedNodes
 from support.costly_commands import MIB, exchange
 from support.peak_memory import CAPPED_BUDGET_MIB, within_bound
 from support.text_clients import concurrently, text_connection
+
+pytestmark = pytest.mark.usefixtures("memory_can_be_capped")
 
 GREEDY_CLIENTS = 16
 GREEDY_CASES = 600
@@ -47,12 +47,12 @@ def ample_nodes(binary, count):
     return harness.Cluster(binary, count=count, flags=flags).start(seconds=PATIENCE)
 
 
-def long_values_on_one_node(binary, _):
+def test_one_node_takes_ten_long_values_at_once(binary):
     cluster = ample_nodes(binary, 1)
     set_long_values(cluster, cluster.leader())
 
 
-def long_values_through_follower(binary, _):
+def test_a_follower_forwards_ten_long_values_at_once(binary):
     cluster = ample_nodes(binary, 3)
     leader = cluster.leader()
     set_long_values(cluster, next(node for node in cluster.nodes if node is not leader))
@@ -65,13 +65,15 @@ def printed_requests(program):
                           stdout=subprocess.PIPE) as printer:
         while name := printer.stdout.readline().decode().strip():
             yield name, printer.stdout.read(int(printer.stdout.readline()))
-    require(printer.returncode == 0, f"{program} ended with {printer.returncode}")
+    assert printer.returncode == 0, f"{program} ended with {printer.returncode}"
 
 
-def crowd(binary, program, shards):
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("shards", [1, 4], ids="shards={}".format)
+def test_a_greedy_crowd_neither_ends_a_node_nor_starves_a_bystander(binary, built_program, shards):
     """Sixteen clients send greedy requests, and one more sets and reads a key."""
     cluster = CappedNodes(binary, count=3, shards=shards, flags=["--election-timeout", "8000"])
-    requests = list(printed_requests(program))
+    requests = list(printed_requests(built_program("tests/greedy_requests")))
     greedy = [(name, data) for name, data in requests if name != "data"]
     assert len(greedy) == GREEDY_CASES, "the number of requests"
     waits, ended = [], threading.Barrier(GREEDY_CLIENTS + 1)
@@ -88,7 +90,7 @@ def crowd(binary, program, shards):
     def be_greedy(number, node):
         for name, data in greedy[number::GREEDY_CLIENTS]:
             with contextlib.closing(node.connect(5 * PATIENCE)) as connection:
-                require(not exchange(connection, data).closed, f"the node closes the connection after {name}")
+                assert not exchange(connection, data).closed, f"the node closes the connection after {name}"
 
     def play(number, node):
         try:
@@ -108,35 +110,8 @@ def crowd(binary, program, shards):
             assert exchange(cluster.connect(), data).errors == [], "the errors for the data"
         concurrently(play, [cluster.nodes[n % 3] for n in range(GREEDY_CLIENTS + 1)])
         print(f"  the bystander had {len(waits)} round trips, the longest of {max(waits):.1f} s", flush=True)
-        require(max(waits) < LONGEST_WAIT, "the bystander has waited too long")
+        assert max(waits) < LONGEST_WAIT, "the bystander has waited too long"
         peak = max(node.resident_kib(peak=True) for node in cluster.nodes) // 1024
-        require(peak <= 2 * CAPPED_BUDGET_MIB, f"a node took {peak} MiB, over twice its budget")
+        assert peak <= 2 * CAPPED_BUDGET_MIB, f"a node took {peak} MiB, over twice its budget"
     cluster.kill()
     cluster.start()  # what the requests have left in the logs does not end a node either
-
-
-def crowd_on_one_shard(binary, program):
-    crowd(binary, program, 1)
-
-
-def crowd_on_four_shards(binary, program):
-    crowd(binary, program, 4)
-
-
-CASES = [long_values_on_one_node, long_values_through_follower, crowd_on_one_shard, crowd_on_four_shards]
-
-
-def test(binary, arguments):
-    if reason := cannot_be_capped(binary):
-        return reason
-    failed = []
-    for case in select(CASES, arguments[1:]):
-        mark = harness.mark()
-        if not passes(case.__name__, lambda: case(binary, arguments[0])):
-            failed.append(case.__name__)
-        harness.clean_up(mark)
-    require(not failed, " ".join(failed))
-
-
-if __name__ == "__main__":
-    harness.main(test, 1500)

@@ -1,18 +1,14 @@
-#!/usr/bin/env python3
-"""Tests the first steps of someone who knows Redis: the help, the usual mistakes, and how all tools reach a node.
-
-usage: help_and_hints.py MNEME
-"""
+"""Tests the first steps of someone who knows Redis: the help, the usual mistakes, and how all tools reach a node."""
 import gzip
 import json
-import os
 import sys
 from pathlib import Path
 
-import harness
-from harness import Node, require
+import pytest
 
-sys.dont_write_bytecode = True
+import harness
+from harness import Node
+
 sys.path.append(str(Path(__file__).resolve().parents[2] / "script"))
 
 import manuals  # noqa: E402
@@ -75,7 +71,7 @@ class Tools:
     """Runs `mneme` in a folder of its own, beside a node with a password."""
 
     def __init__(self, binary):
-        self.binary = os.path.abspath(binary)
+        self.binary = binary
         self.folder = Path(harness.temporary_directory())
         (self.folder / "password").write_text(PASSWORD + "\n")
         (self.folder / "wrong").write_text("other\n")
@@ -91,34 +87,44 @@ class Tools:
 
     def expect(self, code, text, line, **variables):
         done = self.run(line, **variables)
-        require(done.returncode == code and text in done.stdout + done.stderr, f"{line} says '{text}': {done}")
+        assert done.returncode == code and text in done.stdout + done.stderr, f"{line} says '{text}': {done}"
         return done
 
 
-def help_has_two_groups(tools):
+@pytest.fixture(scope="module")
+def tools(binary):
+    tools = Tools(binary)
+    tools.expect(0, "is ready", "cluster init --password-file password")
+    return tools
+
+
+def test_help_and_manual_have_two_groups_of_commands(tools):
     simulator, store = tools.run("--help").stdout.split("\n\n")[1:3]
-    require(simulator.startswith("Commands of the simulator:\n  test ") and "\n  node " not in simulator, simulator)
-    require(store.startswith("Commands of the store:\n  node ") and "\n  status " in store, store)
+    assert simulator.startswith("Commands of the simulator:\n  test ") and "\n  node " not in simulator, simulator
+    assert store.startswith("Commands of the store:\n  node ") and "\n  status " in store, store
     for line, text in (("-h", "Usage"), ("status -h", "Usage"), ("-h cluster status", "Usage"),
                        ("cluster init --help", "mneme node --id 1"), ("cluster add --help", "--join")):
         tools.expect(0, text, line)
     manuals.main(tools.binary, "1.0", str(tools.folder))
     page = gzip.decompress((tools.folder / "man/man1/mneme.1.gz").read_bytes()).decode()
-    require(page.index("mneme\\-sim") < page.index("COMMANDS OF THE STORE") < page.index("mneme\\-status"), page)
+    assert page.index("mneme\\-sim") < page.index("COMMANDS OF THE STORE") < page.index("mneme\\-status"), page
 
 
-def mistakes_get_hints(tools):
-    for line, hint in MISTAKES.items():
-        done = tools.expect(USAGE, hint, line)
-        require(not done.stdout and done.stderr.count("\n") == 1 and "hidden" not in done.stderr, f"one line: {done}")
+@pytest.mark.parametrize("line", MISTAKES)
+def test_a_mistake_gets_a_hint_of_one_line(tools, line):
+    done = tools.expect(USAGE, MISTAKES[line], line)
+    assert not done.stdout and done.stderr.count("\n") == 1 and "hidden" not in done.stderr, f"one line: {done}"
+
+
+def test_a_single_number_for_seeds_gets_a_hint(tools):
     seeds = "sim calm --set duration=1s operations=40 --json "
     done = tools.expect(0, "for 20 seeds, write --seeds 1..20", seeds + "--seeds 20")
-    require(json.loads(done.stdout)["seeds"] == 1, f"one seed has run: {done}")
+    assert json.loads(done.stdout)["seeds"] == 1, f"one seed has run: {done}"
     for exact in "--seed 20", "--seeds 20..20":
-        require(not tools.expect(0, '"passed"', seeds + exact).stderr, f"{exact} gets no hint")
+        assert not tools.expect(0, '"passed"', seeds + exact).stderr, f"{exact} gets no hint"
 
 
-def all_tools_reach_the_node(tools):
+def test_all_tools_reach_the_node(tools):
     flags = f"--node {tools.node.address} --password-file password"
     tools.expect(0, "OK", f"client {flags} SET k v")
     for line in ("status", "cluster status", "cluster reshard --shards 2 --dry-run", "client GET k",
@@ -127,11 +133,11 @@ def all_tools_reach_the_node(tools):
         tools.expect(0, "", f"{line} {flags}", MNEME_NODE=tools.nobody, MNEME_PASSWORD="other")
         tools.expect(0, "", line, MNEME_PASSWORD_FILE="password")
     short, long = (json.loads(tools.run(f"{line} --json {flags}").stdout) for line in ("status", "cluster status"))
-    require(short.keys() == long.keys() and short["cluster"] == long["cluster"], f"{short} is {long}")
+    assert short.keys() == long.keys() and short["cluster"] == long["cluster"], f"{short} is {long}"
     tools.expect(0, "0", f"client {flags} -- ZCOUNT z -inf +inf")
 
 
-def flags_come_before_variables(tools):
+def test_flags_come_before_variables(tools):
     (tools.folder / "tool.toml").write_text('password-file = "password"\n')
     for line, variables in (
             (f"client -p {tools.node.port} PING", {"MNEME_NODE": tools.nobody, "MNEME_PASSWORD_FILE": "password"}),
@@ -140,7 +146,7 @@ def flags_come_before_variables(tools):
             ("client --config tool.toml PING", {}),
             ("cluster status --config tool.toml", {}),
             ("status --config tool.toml", {})):
-        require(not tools.expect(0, "", line, **variables).stderr, f"{line} with {variables} has no warning")
+        assert not tools.expect(0, "", line, **variables).stderr, f"{line} with {variables} has no warning"
     tools.expect(UNAVAILABLE, "NOAUTH", "status")
     tools.expect(1, "Give --password-file", "client PING")
     tools.expect(UNAVAILABLE, "WRONGPASS", "status --password-file wrong", MNEME_PASSWORD=PASSWORD)
@@ -150,24 +156,10 @@ def flags_come_before_variables(tools):
     tools.expect(USAGE, "MNEME_NODE: ", "client PING", MNEME_NODE=f"redis://{tools.nobody}")
 
 
-def init_and_add_lead_to_nodes(tools):
+def test_init_and_add_explain_how_to_start_nodes(tools):
     login = {"MNEME_PASSWORD_FILE": "password"}
     tools.expect(UNAVAILABLE, FOUND, f"cluster init --wait 200ms --node {tools.nobody}")
     tools.expect(0, JOIN, "cluster init", **login)
     tools.expect(USAGE, JOIN, "cluster add 2 n4", **login)
     tools.expect(USAGE, JOIN, "cluster add ADDRESS ADDRESS", **login)
     tools.expect(USAGE, "by its number", "cluster remove ADDRESS", **login)
-
-
-def test(binary, _arguments):
-    tools = Tools(binary)
-    tools.expect(0, "is ready", "cluster init --password-file password")
-    help_has_two_groups(tools)
-    mistakes_get_hints(tools)
-    all_tools_reach_the_node(tools)
-    flags_come_before_variables(tools)
-    init_and_add_lead_to_nodes(tools)
-
-
-if __name__ == "__main__":
-    harness.main(test, 60)

@@ -1,23 +1,21 @@
 """Tests that no index and no search ends a node with `ulimit -d` of 512 MiB, and that an index that has answered
 answers again: after a restart, after a reshard, and after the key that made it overflow is gone.
-
-usage: index_memory.py MNEME
 """
 
 import json
 import re
 
 import harness
-from harness import Cluster, require, wait_until
+from harness import Cluster, wait_until
+from support.capped_nodes import CAPPED, MEMORY
 
 PATIENCE = 120
-CAPPED = ["sh", "-c", 'ulimit -c 0 && ulimit -d 524288 && exec "$@"', "sh"]
 TOO_LARGE = b"-OOM the index does not fit"
 OK = b"+OK\r\n"
 
 
-def capped(binary, count=1, shards=1, memory="230mb"):
-    return Cluster(binary, count=count, shards=shards, flags=["--max-memory", memory], wrapper=lambda _: CAPPED).start()
+def capped(binary, count=1, shards=1):
+    return Cluster(binary, count=count, shards=shards, flags=["--max-memory", MEMORY], wrapper=lambda _: CAPPED).start()
 
 
 def tool(cluster, *words):
@@ -41,15 +39,15 @@ def distinct_words(key, words):
     return " ".join(f"w{key}x{word}" for word in range(words))
 
 
-def aliases_of_a_long_field(binary):
+def test_aliases_of_a_long_field_overflow_only_their_indexes(binary):
     cluster = capped(binary, count=3)
     connection = cluster.nodes[0].connect(PATIENCE)
-    require(connection.ask("HSET", "h", "body", "x" * 1_000_000, "n", 1) == b":2\r\n", "HSET")
+    assert connection.ask("HSET", "h", "body", "x" * 1_000_000, "n", 1) == b":2\r\n", "HSET"
     connection.ask("JSON.SET", "d", "$", json.dumps({"body": "x" * 1_000_000}))
     for index, on, source in (("hashes", "HASH", "body"), ("documents", "JSON", "$.body")):
         aliases = [word for number in range(1000) for word in (source, "AS", f"a{number}", "TAG")]
-        require(connection.ask("FT.CREATE", index, "ON", on, "SCHEMA", *aliases) == OK, "FT.CREATE")
-    require(connection.ask("FT.CREATE", "small", "SCHEMA", "n", "NUMERIC") == OK, "FT.CREATE")
+        assert connection.ask("FT.CREATE", index, "ON", on, "SCHEMA", *aliases) == OK, "FT.CREATE"
+    assert connection.ask("FT.CREATE", "small", "SCHEMA", "n", "NUMERIC") == OK, "FT.CREATE"
     for restarts in (False, True):
         if restarts:
             cluster.kill()
@@ -60,30 +58,28 @@ def aliases_of_a_long_field(binary):
         cluster.require_alive()
 
     many = connection.ask("FT.SEARCH", "small", "*", "RETURN", 2000, *["body"] * 2000)
-    require(many.startswith(b"-ERR reply exceeds") or b"MiB of memory" in many, f"2 GB of fields get {many[:200]}")
+    assert many.startswith(b"-ERR reply exceeds") or b"MiB of memory" in many, f"2 GB of fields get {many[:200]}"
     some = connection.ask("FT.SEARCH", "small", "*", "RETURN", 30, *["body"] * 30)
-    require(some.count(b"x" * 1_000_000) == 30, f"30 MB of fields get {some[:200]}")
+    assert some.count(b"x" * 1_000_000) == 30, f"30 MB of fields get {some[:200]}"
     cluster.require_alive()
-    cluster.kill()
 
 
-def empty_indexes_are_counted(binary):
+def test_the_memory_of_empty_indexes_is_counted(binary):
     cluster = capped(binary, shards=16)
     connection = cluster.nodes[0].connect(PATIENCE)
     schema = [word for number in range(100) for word in (f"f{number}", "TEXT")]
     for number in range(185):
-        require(connection.ask("FT.CREATE", f"i{number}", "SCHEMA", *schema) == OK, "FT.CREATE")
+        assert connection.ask("FT.CREATE", f"i{number}", "SCHEMA", *schema) == OK, "FT.CREATE"
     # All indexes cover all keys, and each must hear of each key.
     connection.ask("MSET", *(word for number in range(2000) for word in (f"k{number}", 1)))
     connection.ask("HSET", "h", "f99", "word")
     for number in range(0, 185, 23):
         await_count(connection, f"i{number}", 1, "word")
-    shown = harness.as_json(harness.bulk(connection.ask("MNEME.STATUS")))["indexes"]["bytes"]
-    require(shown > 185 * 16 * 100 * 8, f"the account has only {shown} bytes")
-    cluster.kill()
+    shown = harness.as_json(connection.call("MNEME.STATUS"))["indexes"]["bytes"]
+    assert shown > 185 * 16 * 100 * 8, f"the account has only {shown} bytes"
 
 
-def one_key_takes_no_other_index_along(binary):
+def test_a_large_key_overflows_only_its_own_index(binary):
     cluster = capped(binary)
     connection = cluster.nodes[0].connect(PATIENCE)
     for index in ("large", "small"):
@@ -94,27 +90,26 @@ def one_key_takes_no_other_index_along(binary):
     for number in range(20):
         connection.ask("SET", f"other:{number}", "v" * 5_000_000)
     nine_megabytes = " ".join(f"q{word:x}" for word in range(1_300_000))
-    require(connection.ask("HSET", "large:1", "text", nine_megabytes) == b":1\r\n", "HSET")
+    assert connection.ask("HSET", "large:1", "text", nine_megabytes) == b":1\r\n", "HSET"
     small = 1
     while not count(connection, "large").startswith(TOO_LARGE):
         connection.ask("HSET", f"small:{small}", "text", distinct_words(small, 10))
         small += 1
-    require(count(connection, "small") == b"*1\r\n:%d\r\n" % small, "the small index answers")
+    assert count(connection, "small") == b"*1\r\n:%d\r\n" % small, "the small index answers"
     code, said = tool(cluster, "status")
-    require(code == 1 and "delete the key 'large:1'" in said and "'small'" not in said, said)
+    assert code == 1 and "delete the key 'large:1'" in said and "'small'" not in said, said
     connection.ask("DEL", "large:1")
     await_count(connection, "large", 1)
     wait_until(lambda: tool(cluster, "status")[0] == 0, PATIENCE, "status is content", 0.1)
-    require("'small'" not in cluster.nodes[0].whole_output(), "the small index was never given up")
-    cluster.kill()
+    assert "'small'" not in cluster.nodes[0].whole_output(), "the small index was never given up"
 
 
 def room_in_use(connection):
-    indexes = harness.as_json(harness.bulk(connection.ask("MNEME.STATUS")))["indexes"]
+    indexes = harness.as_json(connection.call("MNEME.STATUS"))["indexes"]
     return indexes["bytes"] / indexes["limit_bytes"]
 
 
-def full_room_survives(binary):
+def test_an_index_near_its_limit_survives_a_reshard_and_a_restart(binary):
     cluster = capped(binary)
     connection = cluster.nodes[0].connect(PATIENCE)
     connection.ask("FT.CREATE", "words", "SCHEMA", "text", "TEXT")
@@ -132,32 +127,20 @@ def full_room_survives(binary):
     fill_to(0.2, lambda key: distinct_words(key // 20, 1500))
     fill_to(0.82, lambda key: distinct_words(key, 1500))
     code, said = tool(cluster, "status")
-    require(code == 0 and "search indexes take" not in said, said)
+    assert code == 0 and "search indexes take" not in said, said
     for words in (("--dry-run",), ()):
         code, said = tool(cluster, "reshard", "--shards", "16", *words)
-        require(code == 69 and "the search indexes need about" in said, said)
+        assert code == 69 and "the search indexes need about" in said, said
     code, said = tool(cluster, "reshard", "--shards", "2", "--dry-run", "--json")
     estimate = int(re.search(r'"index_bytes":(\d+)', said)[1])
-    require(tool(cluster, "reshard", "--shards", "2")[0] == 0, "the reshard succeeds")
+    assert tool(cluster, "reshard", "--shards", "2")[0] == 0, "the reshard succeeds"
     await_count(connection, "words", keys)
-    real = harness.as_json(harness.bulk(connection.ask("MNEME.STATUS")))["indexes"]["bytes"]
-    require(0.95 < estimate / real < 1.05, f"the reshard has estimated {estimate} bytes, and takes {real}")
+    real = harness.as_json(connection.call("MNEME.STATUS"))["indexes"]["bytes"]
+    assert 0.95 < estimate / real < 1.05, f"the reshard has estimated {estimate} bytes, and takes {real}"
 
     fill_to(0.97, lambda key: distinct_words(key, 1500))
     code, said = tool(cluster, "status")
-    require(code == 0 and "so one may be given up after further writes" in said, said)
+    assert code == 0 and "so one may be given up after further writes" in said, said
     cluster.terminate()
     await_count(cluster.start().nodes[0].connect(PATIENCE), "words", keys)
-    require("gave up" not in cluster.nodes[0].whole_output(), cluster.nodes[0].output())
-    cluster.kill()
-
-
-def test(binary, chosen):
-    for part in (aliases_of_a_long_field, empty_indexes_are_counted, one_key_takes_no_other_index_along,
-                 full_room_survives):
-        if not chosen or part.__name__ in chosen:
-            part(binary)
-
-
-if __name__ == "__main__":
-    harness.main(test, 300)
+    assert "gave up" not in cluster.nodes[0].whole_output(), cluster.nodes[0].output()

@@ -1,7 +1,4 @@
-"""With four threads, other threads move the bytes and do the TLS of busy clients. Every reply still arrives whole.
-
-usage: io_threads.py MNEME
-"""
+"""With four threads, other threads move the bytes and do the TLS of busy clients. Every reply still arrives whole."""
 
 import random
 import ssl
@@ -9,8 +6,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import harness
-from harness import Connection, Node, request, require
+from harness import Connection, request, require
 from support.certificates import Authority
 
 CLIENTS = 16
@@ -39,21 +35,18 @@ def visit(port, tls, key, chance):
         connection.send(request("GET", key))  # whose reply meets a closed connection
     else:
         connection.send(request("STRLEN", key) + request("QUIT"))
-        require(connection.rest() == b":%d\r\n+OK\r\n" % len(value), "the last replies are lost")
+        assert connection.rest() == b":%d\r\n+OK\r\n" % len(value), "the last replies are lost"
     connection.close()
 
 
-def nanoseconds_of_carriers(node):
+def nanoseconds_of_io_threads(node):
     tasks = [task for task in Path(f"/proc/{node.pid}/task").iterdir() if (task / "comm").read_text() == "mneme-io\n"]
     return sum(int((task / "schedstat").read_text().split()[0]) for task in tasks)
 
 
-def test(binary, _):
-    directory = harness.temporary_directory()
+def test_io_threads_serve_busy_clients_and_sleep_for_a_single_one(start_node, directory):
     authority = Authority(directory)
-    node = Node(binary, directory,
-                flags=["--threads", "4", "--tls-mode", "allow", *authority.flags(authority.issue("node"))])
-    node.started()
+    node = start_node("--threads", "4", "--tls-mode", "allow", *authority.flags(authority.issue("node")))
     tls = ssl.create_default_context(cafile=authority.certificate)
 
     def client(number):
@@ -63,20 +56,15 @@ def test(binary, _):
 
     with ThreadPoolExecutor(CLIENTS) as pool:
         list(pool.map(client, range(CLIENTS)))
-    require(nanoseconds_of_carriers(node) > 0, "no carrier has run")
+    assert nanoseconds_of_io_threads(node) > 0, "no I/O thread has run"
 
-    # A single client gets its connection back to the reactor, and the carriers sleep.
+    # A single client gets its connection back to the reactor, and the I/O threads sleep.
     alone = Connection(node.port)
     for _ in range(3000):
         alone.ask("PING")
     time.sleep(0.1)
-    before = nanoseconds_of_carriers(node)
+    before = nanoseconds_of_io_threads(node)
     for _ in range(200):
         alone.ask("PING")
-    require(nanoseconds_of_carriers(node) == before, "a carrier works for a single client")
-    harness.terminate_all([node.process], 20)
-    require(node.process.returncode == 0, f"the node ends badly: {node.output()}")
-
-
-if __name__ == "__main__":
-    harness.main(test, 120)
+    assert nanoseconds_of_io_threads(node) == before, "an I/O thread works for a single client"
+    assert node.terminate() == 0, "SIGTERM ends the node"

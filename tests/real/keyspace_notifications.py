@@ -1,14 +1,7 @@
-#!/usr/bin/python3
-"""Tests keyspace notifications: against redis-server 7.0, and in a cluster whose leader is killed.
-
-    tests/real/keyspace_notifications.py build/release/mneme [--seed N] [--commands N]
-"""
-
-import argparse
-import shutil
+"""Tests keyspace notifications: against redis-server 7.0, and in a cluster whose leader is killed."""
 
 import harness
-from harness import Connection, require
+from harness import Connection
 from support import generators
 from support.random_commands import Generator, shown
 
@@ -26,7 +19,7 @@ def subscribed(port):
 
 def next_event(subscriber):
     """Returns for example b"0:set key"."""
-    _, _, channel, key = generators.strings_of(subscriber.reply()[0])[1]
+    _, _, channel, key = subscriber.receive()
     return channel.removeprefix(b"__keyevent@").replace(b"__", b"") + b" " + key
 
 
@@ -43,13 +36,11 @@ def sets_expired_key(words):
         a.lower() in (b"exat", b"pxat") and b.isdigit() and int(b) <= 10**9 for a, b in zip(words, words[1:]))
 
 
-def compare_with_redis(binary, options):
-    directory = harness.temporary_directory()
-    node = harness.Node(binary, directory, flags=[f"--{SETTING}", "AEn"]).started()
-    _, port = harness.start_redis(directory)
-    Connection(port).ask("CONFIG", "SET", SETTING, "AEn")
-    g = Generator(options.seed, list(generators.load(None, redis_is_newer=False)))
-    drawn = (g.command(may_spoil=False) for _ in range(options.commands))
+def test_drawn_commands_have_the_events_of_redis(start_node, redis_7_0, option):
+    node, seed = start_node(f"--{SETTING}", "AEn"), option("seed", 1)
+    redis_7_0.call("CONFIG", "SET", SETTING, "AEn")
+    g = Generator(seed, list(generators.load(None, redis_is_newer=False)))
+    drawn = (g.command(may_spoil=False) for _ in range(option("commands", 4000)))
     commands = [words for words in drawn if g.is_comparable(words) and not sets_expired_key(words)]
 
     def events_of(port):
@@ -60,32 +51,32 @@ def compare_with_redis(binary, options):
             yield from (events_until_mark(subscriber) for _ in some)
 
     names, differences = set(), []
-    for words, ours, theirs in zip(commands, events_of(node.port), events_of(port)):
+    for words, ours, theirs in zip(commands, events_of(node.port), events_of(redis_7_0.port)):
         names.update(event.split()[0].split(b":")[1] for event in ours)
         if words[0].upper() in SETS_EXPIRY:
             theirs = [event.replace(b":del ", b":expired ", 1) for event in theirs]
         if ours != theirs:
             differences.append(f"{shown(words[:12])}\n  ours   {shown(ours)}\n  theirs {shown(theirs)}")
-    require(not differences, f"seed {options.seed}: other events than Redis's\n" + "\n".join(differences[:12]))
-    require({b"set", b"hset", b"lpush", b"sadd", b"zadd"} <= names, "all data types are compared")
-    print(f"{len(commands)} commands, {len(names)} kinds of events; seed {options.seed}")
+    assert not differences, f"seed {seed}: other events than Redis's\n" + "\n".join(differences[:12])
+    assert {b"set", b"hset", b"lpush", b"sadd", b"zadd"} <= names, "all data types are compared"
+    print(f"{len(commands)} commands, {len(names)} kinds of events; seed {seed}")
 
 
-def in_cluster(binary):
-    cluster = harness.Cluster(binary).start()
+def test_a_follower_reports_each_event_once_across_a_failover(start_cluster):
+    cluster = start_cluster()
     leader = cluster.leader()
     follower = next(node for node in cluster.nodes if node is not leader)
     client, subscriber = Connection(follower.port), subscribed(follower.port)
-    require(b"keymiss" in client.ask("CONFIG", "SET", SETTING, "Em"), "keymiss is refused by name")
-    require(client.ask("CONFIG", "SET", SETTING, "EA") == b"+OK\r\n", "the filter is accepted")
+    assert b"keymiss" in client.ask("CONFIG", "SET", SETTING, "Em"), "keymiss is refused by name"
+    assert client.ask("CONFIG", "SET", SETTING, "EA") == b"+OK\r\n", "the filter is accepted"
 
     def expect(events, *words):
         client.ask_all([words, MARK])
         found = events_until_mark(subscriber)
-        require(found == events, f"{words}: expected {events}, got {found}")
+        assert found == events, f"{words}: expected {events}, got {found}"
 
     client.ask("PSETEX", "a", 1, "x")
-    require([next_event(subscriber) for _ in range(3)] == [b"0:set a", b"0:expire a", b"0:expired a"], "a key expires")
+    assert [next_event(subscriber) for _ in range(3)] == [b"0:set a", b"0:expire a", b"0:expired a"], "a key expires"
     expect([b"3:incrby b"], "EVAL", "redis.call('select', 3) redis.call('incr', 'b')", 0)
     expect([], "EVAL", "redis.call('incr', 'b') while true do redis.call('keys', 'x') end", 0)  # undone
     leader.kill()
@@ -94,18 +85,3 @@ def in_cluster(binary):
     restarted = Connection(leader.started().port)
     harness.wait_until(lambda: b"AE" in restarted.ask("CONFIG", "GET", SETTING), 20, "the node learns the filter")
     expect([b"0:del c"], "DEL", "c")  # and nothing from the replay
-
-
-def test(binary, arguments):
-    parser = argparse.ArgumentParser()
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--commands", type=int, default=4000)
-    options = parser.parse_args(arguments)
-    in_cluster(binary)
-    if not shutil.which("redis-server") or " v=7.0." not in harness.run(["redis-server", "--version"]).stdout:
-        return "the cluster has passed; the comparison needs redis-server 7.0"
-    compare_with_redis(binary, options)
-
-
-if __name__ == "__main__":
-    harness.main(test, 150)

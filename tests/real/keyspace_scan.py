@@ -1,24 +1,17 @@
-#!/usr/bin/python3
 """Tests SCAN, DBSIZE, KEYS and INFO keyspace with redis-py and redis-cli, on three nodes of which one leads nothing.
 
-    tests/real/keyspace_scan.py build/release/mneme [EARLIER]
-
-With EARLIER, the binary of a release whose nodes keep SCAN cursors in a table, it also tests a rolling upgrade.
+With --old, the binary of a release whose nodes keep SCAN cursors in a table, it also tests a rolling upgrade.
 """
 
 import itertools
-import os
 import shutil
-import sys
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-import harness  # noqa: E402
-from harness import Cluster, require  # noqa: E402
+import pytest
 
-try:
-    import redis
-except ImportError:
-    redis = None
+import harness
+from harness import Cluster
+
+redis = pytest.importorskip("redis", reason="python3-redis not found (apt install python3-redis)")
 
 KEYS = sorted([f"k{i}" for i in range(1000)] + [f"{{tag}}{'p' * 200}{i}" for i in range(1000)])
 
@@ -53,10 +46,15 @@ def scan(nodes, between=lambda call: None, number=lambda cursor: int(float(curso
     raise harness.Failed("a scan of 2,000 keys with COUNT 50 does not end within 500 calls")
 
 
-def whole_keyspace(binary, directory):
-    cluster = filled(Cluster(binary, directory, shards=2))
-    require(scan(cluster.nodes[:1]) == KEYS, "a scan on one node returns each key once")
-    require(scan(cluster.nodes) == KEYS, "a scan over the nodes in turn returns each key once")
+def stop(cluster):
+    for node in cluster.nodes:
+        assert node.terminate() == 0, "SIGTERM ends the node"
+
+
+def test_a_scan_returns_all_keys_across_nodes_splits_and_restarts(binary):
+    cluster = filled(Cluster(binary, shards=2))
+    assert scan(cluster.nodes[:1]) == KEYS, "a scan on one node returns each key once"
+    assert scan(cluster.nodes) == KEYS, "a scan over the nodes in turn returns each key once"
 
     def disturb(call):
         if call == 3:
@@ -65,14 +63,15 @@ def whole_keyspace(binary, directory):
             cluster.nodes[call - 10].kill()
             cluster.nodes[call - 10].started()
 
-    require(sorted(set(scan(cluster.nodes, disturb))) == KEYS, "a scan returns every key across a split and restarts")
+    assert sorted(set(scan(cluster.nodes, disturb))) == KEYS, "a scan returns every key across a split and restarts"
     for node in cluster.nodes:
-        require(client(node).dbsize() == len(KEYS), "by default each node counts all keys")
-    return cluster
+        assert client(node).dbsize() == len(KEYS), "by default each node counts all keys"
+    stop(cluster)
 
 
-def led_keyspace(binary, directory):
-    cluster = filled(Cluster(binary, directory, shards=2, flags=["--keyspace", "led"]))
+@pytest.mark.skipif(not shutil.which("redis-cli"), reason="redis-cli not found (apt install redis-tools)")
+def test_with_keyspace_led_the_nodes_add_up_to_all_keys(binary):
+    cluster = filled(Cluster(binary, shards=2, flags=["--keyspace", "led"]))
     port = cluster.nodes[0].port
     for key in KEYS[::100]:
         client(cluster.nodes[0]).expire(key, 1000)
@@ -83,51 +82,38 @@ def led_keyspace(binary, directory):
                 and len({one.ask("CLUSTER", "SLOTS") for one in connections}) == 1)
 
     harness.wait_until(settled, 20, "all nodes know the leaders of all shards")
-    require(sum(client(node).dbsize() for node in cluster.nodes) == len(KEYS), "DBSIZE adds up to the number of keys")
-    require(any(client(node).dbsize() == 0 for node in cluster.nodes), "a node leads no shard")
+    assert sum(client(node).dbsize() for node in cluster.nodes) == len(KEYS), "DBSIZE adds up to the number of keys"
+    assert any(client(node).dbsize() == 0 for node in cluster.nodes), "a node leads no shard"
     for node in cluster.nodes:
         plain = client(node)
-        require(plain.info()["role"] == "master", "every node is a master")
-        require(plain.info("keyspace").get("db0", {"keys": 0})["keys"] == plain.dbsize(), "INFO agrees with DBSIZE")
+        assert plain.info()["role"] == "master", "every node is a master"
+        assert plain.info("keyspace").get("db0", {"keys": 0})["keys"] == plain.dbsize(), "INFO agrees with DBSIZE"
     harness.wait_until(lambda: [client(node).role()[0] for node in cluster.nodes].count("master") == 1, 20,
                        "ROLE says master on the one node that Sentinel names")
     expires = sum(client(node).info("keyspace").get("db0", {"expires": 0})["expires"] for node in cluster.nodes)
-    require(expires == len(KEYS[::100]), f"INFO counts the keys with a time to live, not {expires}")
+    assert expires == len(KEYS[::100]), f"INFO counts the keys with a time to live, not {expires}"
 
     masters = redis.RedisCluster(host="127.0.0.1", port=port, decode_responses=True)
-    require(masters.dbsize(target_nodes=masters.PRIMARIES) == len(KEYS), "redis-py adds up DBSIZE")
-    require(sorted(masters.keys(target_nodes=masters.PRIMARIES)) == KEYS, "redis-py joins KEYS")
-    require(sorted(masters.scan_iter(count=50)) == KEYS, "redis-py joins SCAN")
+    assert masters.dbsize(target_nodes=masters.PRIMARIES) == len(KEYS), "redis-py adds up DBSIZE"
+    assert sorted(masters.keys(target_nodes=masters.PRIMARIES)) == KEYS, "redis-py joins KEYS"
+    assert sorted(masters.scan_iter(count=50)) == KEYS, "redis-py joins SCAN"
     said = harness.run(["redis-cli", "--cluster", "info", f"127.0.0.1:{port}"]).stdout
-    require(f"{len(KEYS)} keys in 3 masters" in said, f"redis-cli --cluster adds up DBSIZE: {said}")
-    return cluster
+    assert f"{len(KEYS)} keys in 3 masters" in said, f"redis-cli --cluster adds up DBSIZE: {said}"
+    stop(cluster)
 
 
-def rolling_upgrade(binary, earlier, directory):
-    """Each scan returns all keys or fails with an error that names the cause."""
-    cluster = filled(Cluster(earlier, directory, shards=4), version=1)
+def test_a_scan_in_a_rolling_upgrade_is_whole_or_names_the_cause(binary, option):
+    if not option("old"):
+        pytest.skip("needs --old, a release whose nodes keep SCAN cursors in a table")
+    cluster = filled(Cluster(option("old"), shards=4), version=1)
     for upgraded, node in enumerate(cluster.nodes, 1):
         node.terminate()
         node.command[0] = binary
         node.started()
         for nodes in [[one] for one in cluster.nodes] + [cluster.nodes]:
             try:
-                require(scan(nodes, number=int) == KEYS, "a scan returns each key once")
+                assert scan(nodes, number=int) == KEYS, "a scan returns each key once"
             except redis.ResponseError as error:
-                require("earlier release" in str(error) and upgraded < 3 and nodes[0].id <= upgraded, str(error))
+                assert "earlier release" in str(error) and upgraded < 3 and nodes[0].id <= upgraded, str(error)
                 print(f"  {upgraded} upgraded, nodes {[one.id for one in nodes]}: {error}")
-    return cluster
-
-
-def test(binary, arguments):
-    if redis is None or not shutil.which("redis-cli"):
-        return "python3-redis or redis-cli not found (apt install python3-redis redis-tools)"
-    parts = [whole_keyspace, led_keyspace]
-    parts += [lambda binary, directory: rolling_upgrade(binary, arguments[0], directory)] if arguments else []
-    for part in parts:
-        for node in part(binary, harness.temporary_directory()).nodes:
-            require(node.terminate() == 0, "SIGTERM ends the node")
-
-
-if __name__ == "__main__":
-    harness.main(test, 150)
+    stop(cluster)

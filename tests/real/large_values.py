@@ -1,19 +1,15 @@
-#!/usr/bin/python3
 """Tests a node whose collections are each larger than --max-memory, while it is killed again and again.
-
-    tests/real/large_values.py build/release/mneme [--memory MIB] [--queue MIB] [--kills N]
 
 The node fills and drains a list and a stream of --queue each, and serves a hash and a sorted set of a quarter of that.
 It loses nothing and stays within its memory, and so do backup, restore and verify. The long form is
---memory 256 --queue 4096 --kills 50.
+--memory=256 --queue=4096 --rounds=50; each round is one kill.
 """
 
-import argparse
 import os
 import random
-import socket
-import sys
 import time
+
+import pytest
 
 import harness
 from harness import Node, request, require
@@ -70,8 +66,7 @@ class Trial:
 
     def connect(self):
         self.node.started(120)
-        self.socket = socket.create_connection(("127.0.0.1", self.node.port), timeout=60)
-        self.reader = self.socket.makefile("rb")
+        self.connection = self.node.connect(60)
 
     def cpu(self):
         return self.earlier_cpu + cpu_seconds(self.node)
@@ -80,15 +75,13 @@ class Trial:
         self.peak_mib = max(self.peak_mib, self.node.resident_kib(peak=True) // 1024)
 
     def send(self, exchanges):
-        self.socket.sendall(b"".join(request(*words) for words, _ in exchanges))
+        self.connection.send(b"".join(request(*words) for words, _ in exchanges))
 
     def expect(self, exchanges):
         self.send(exchanges)
         for words, expected in exchanges:
-            line = self.reader.readline()
-            rest = len(expected) - len(line)
-            require(line and expected.startswith(line) and line + self.reader.read(rest) == expected,
-                    f"{words[0]} gets another reply than {expected[:40]}: {line[:200]} {self.node.output()[-500:]}")
+            reply = self.connection.reply()[0]
+            require(reply == expected, f"{words[0]} gets another reply than {expected[:40]}: {reply[:200]}")
 
     def change(self, key, exchanges, before, after):
         """Takes the length of the key from `before` to `after`. If the node is killed, that happens whole or not."""
@@ -102,8 +95,8 @@ class Trial:
         self.node.kill()
         self.connect()
         self.earlier_cpu = cpu - cpu_seconds(self.node)  # without the replay
-        length = int(self.node.connect(60).ask(LENGTHS[key], key)[1:])
-        require(length in (before, after), f"after a kill, the {key} has {length} elements, not {before} or {after}")
+        length = self.connection.call(LENGTHS[key], key)
+        assert length in (before, after), f"after a kill, the {key} has {length} elements, not {before} or {after}"
         self.expect(exchanges if length == before else [])
 
     def fill(self, key, count):
@@ -133,15 +126,16 @@ class Trial:
 def run_capped(binary, *arguments):
     cap = [] if cannot_be_capped(binary) else ["sh", "-c", f'ulimit -d {TOOL_KIB} && exec "$@"', "sh"]
     done = harness.run([*cap, binary, *arguments], None)
-    require(done.returncode == 0, f"{arguments[0]} ends with {done.returncode}: {done.stderr[-500:]}")
+    assert done.returncode == 0, f"{arguments[0]} ends with {done.returncode}: {done.stderr[-500:]}"
 
 
-def test(binary, _):
-    directory = harness.temporary_directory()
-    is_small = options.memory < LEAST_KEPT_BUDGET
-    node = Node(binary, directory, flags=["--max-memory", f"{options.memory}mb", *["--segment", "8"] * is_small])
-    count = -(-options.queue * MIB // (ELEMENT_BYTES * 20 * STEP)) * 20 * STEP
-    trial = Trial(node, count // STEP * 9 // 2, options.kills)
+@pytest.mark.timeout(0)  # the options scale the test
+def test_collections_larger_than_the_memory_survive_kills_and_a_restore(binary, directory, option):
+    memory_mib, queue_mib, kills = option("memory", 16), option("queue", 76), option("rounds", 4)
+    is_small = memory_mib < LEAST_KEPT_BUDGET
+    node = Node(binary, directory, flags=["--max-memory", f"{memory_mib}mb", *["--segment", "8"] * is_small])
+    count = -(-queue_mib * MIB // (ELEMENT_BYTES * 20 * STEP)) * 20 * STEP
+    trial = Trial(node, count // STEP * 9 // 2, kills)
     for key in REMOVES:
         trial.fill(key, count)
         trial.drain(key, count)
@@ -155,17 +149,8 @@ def test(binary, _):
     trial.look_up(count // 4)
     trial.expect([(["BITPOS", "bits", 1], b":%d\r\n" % (2**32 - 1))])
     trial.note_peak()
-    print(f"{options.kills} kills; the peak was {trial.peak_mib} MiB")
-    require(node.terminate() == 0, "SIGTERM ends the node")
+    print(f"{kills} kills; the peak was {trial.peak_mib} MiB")
+    assert node.terminate() == 0, "SIGTERM ends the node"
     run_capped(binary, "verify", node.data)
-    require(cannot_be_capped(binary) or trial.peak_mib <= options.memory + CODE_AND_BUFFERS * is_small,
-            "the node has exceeded its memory")
-
-
-if __name__ == "__main__":
-    parser = argparse.ArgumentParser()
-    parser.add_argument("--memory", type=int, default=16)
-    parser.add_argument("--queue", type=int, default=76)
-    parser.add_argument("--kills", type=int, default=4)
-    options = parser.parse_args(sys.argv[2:])
-    harness.main(test, 120 + options.queue)
+    assert cannot_be_capped(binary) or trial.peak_mib <= memory_mib + CODE_AND_BUFFERS * is_small, (
+        "the node has exceeded its memory")

@@ -1,7 +1,5 @@
 """Tests that loads which grow with clients, values or shards keep a node within its memory.
 
-usage: memory_bound.py MNEME [CASE...]
-
 A request may succeed, or be refused without effect. No node may end, and its peak of resident memory may be "a little
 more than twice its budget" (docs/internals/STORAGE.md, Limits).
 """
@@ -11,12 +9,16 @@ import random
 import socket
 import time
 
+import pytest
+
 import harness
-from harness import ErrorReply, eventually, require
+from harness import ErrorReply, eventually
 from support.admin import metric
-from support.capped_nodes import CappedNodes, cannot_be_capped
+from support.capped_nodes import CappedNodes
 from support.peak_memory import CAPPED_BUDGET_MIB, CODE_AND_BUFFERS_MIB, within_bound
 from support.text_clients import concurrently, text_connection
+
+pytestmark = pytest.mark.usefixtures("memory_can_be_capped")
 
 SMALL_BUDGET_MIB = 100
 CONSUMERS = ["cache", "logs", "requests", "replies", "transactions", "tracking", "scripts"]
@@ -27,11 +29,11 @@ def executed(replies):
     """Returns for each reply whether its request was executed, and prints a summary. UNCERTAIN is no refusal."""
     errors = collections.Counter(reply.text for reply in replies if isinstance(reply, ErrorReply))
     print(f"  {len(replies) - errors.total()} of {len(replies)} executed; errors: {errors.most_common(3)}", flush=True)
-    require(not any(text.startswith("UNCERTAIN") for text in errors), "a request has an unknown outcome")
+    assert not any(text.startswith("UNCERTAIN") for text in errors), "a request has an unknown outcome"
     return [not isinstance(reply, ErrorReply) for reply in replies]
 
 
-def account_is_reported(binary):
+def test_info_and_metrics_report_the_account(binary):
     cluster = CappedNodes(binary, count=3, shards=16)
     with within_bound(cluster) as client:
         client.pipeline([["SET", n, NOISE] for n in range(100)])
@@ -54,7 +56,8 @@ def account_is_reported(binary):
                 eventually(read, is_plausible, f"the account in {source} of node {node.id}")
 
 
-def push_to_lists(binary, clients, nodes):
+@pytest.mark.parametrize("clients, nodes", [(24, 1), (60, 3)], ids=["24-clients", "60-clients"])
+def test_long_scripts_of_many_clients_keep_the_bound(binary, clients, nodes):
     """Each client's script pushes 50 KB to 200 lists of its own. The clients use the first `nodes` nodes."""
     cluster, lists = CappedNodes(binary, count=3, shards=16), 200
     script = "for _, key in ipairs(KEYS) do redis.call('RPUSH', key, ARGV[1]) end"
@@ -67,15 +70,7 @@ def push_to_lists(binary, clients, nodes):
             assert lengths == {int(is_executed)}, f"the lengths of the lists after the reply {reply}"
 
 
-def scripts_of_24_clients(binary):
-    push_to_lists(binary, 24, nodes=1)
-
-
-def scripts_of_60_clients(binary):
-    push_to_lists(binary, 60, nodes=3)
-
-
-def rename_of_large_set(binary):
+def test_renaming_a_large_set_across_shards_keeps_the_bound(binary):
     members, batch = 1_500_000, 10_000
     with within_bound(CappedNodes(binary, count=3, shards=16)) as client:
         for first in range(0, members, batch):
@@ -86,7 +81,7 @@ def rename_of_large_set(binary):
         assert client.pipeline(reads) == [members, [1, 1], 0], "the sets"
 
 
-def bcast_clients_that_do_not_read(binary):
+def test_bcast_clients_that_do_not_read_keep_the_bound(binary):
     """A single node applies all parts of the MSET at once, so all invalidations are pending together."""
     cluster = CappedNodes(binary, shards=16)
     keys = [f"{n:0450}" for n in range(2000)]
@@ -100,7 +95,7 @@ def bcast_clients_that_do_not_read(binary):
         assert client.call("DBSIZE") == len(keys) * is_executed, "DBSIZE"
 
 
-def libraries_on_64_shards(binary):
+def test_libraries_on_64_shards_keep_the_bound(binary):
     def library(n):
         text = random.Random(n).randbytes(250_000).hex()
         return f"#!lua name=library{n}\nredis.register_function('length{n}', function() return #'{text}' end)"
@@ -133,37 +128,17 @@ def require_shrinks_to(cluster, mib):
                f"idle nodes should have at most {mib} MiB; resident MiB")
 
 
-def logs_of_128_shards(binary):
+def test_the_logs_of_128_shards_keep_the_bound(binary):
     cluster = many_shards(binary, "--max-memory", f"{SMALL_BUDGET_MIB}mb")
     with within_bound(cluster, SMALL_BUDGET_MIB) as client:
         fill_logs(client)
         require_shrinks_to(cluster, SMALL_BUDGET_MIB + CODE_AND_BUFFERS_MIB)
 
 
-def logs_after_flushall(binary):
+def test_nodes_with_128_shards_shrink_after_flushall(binary):
     """The default budget depends on the machine. An empty node needs no more than a full one with a small budget."""
     cluster = many_shards(binary)
     with within_bound(cluster, budget_mib=None) as client:
         fill_logs(client)
         assert client.pipeline([["FLUSHALL"], ["DBSIZE"]]) == ["OK", 0], "FLUSHALL and DBSIZE"
         require_shrinks_to(cluster, SMALL_BUDGET_MIB + CODE_AND_BUFFERS_MIB)
-
-
-CASES = [account_is_reported, scripts_of_24_clients, scripts_of_60_clients, rename_of_large_set,
-         bcast_clients_that_do_not_read, libraries_on_64_shards, logs_of_128_shards, logs_after_flushall]
-
-
-def test(binary, names):
-    if reason := cannot_be_capped(binary):
-        return reason
-    failed = []
-    for case in select(CASES, names):
-        mark = harness.mark()
-        if not passes(case.__name__, lambda: case(binary)):
-            failed.append(case.__name__)
-        harness.clean_up(mark)
-    require(not failed, " ".join(failed))
-
-
-if __name__ == "__main__":
-    harness.main(test, 600)

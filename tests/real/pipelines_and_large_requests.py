@@ -1,25 +1,19 @@
 """Tests that pipelines, listings, large transactions and long values give Valkey's results, with 1 shard and with 16.
 
-usage: pipelines_and_large_requests.py MNEME [CASE...]
-
-With the path of valkey-server (9.1 or later) in place of MNEME, the cases check their own expectations.
+With the path of valkey-server (9.1 or later) as --mneme, the tests check their own expectations.
 """
 import itertools
 import os
 import threading
 
+import pytest
+
 import harness
 from harness import ErrorReply, request, require
-from support.layouts import A, B, KEYS, SHARDS, Store, key_in, mset
+from support.layouts import A, B, KEYS, SHARDS, key_in, mset
 from support.text_clients import concurrently, text_connection
 
 RACES = 120
-CASES = []
-
-
-def case(function):
-    CASES.append(function)
-    return function
 
 
 def send_at_once(clients, pipelines):
@@ -53,17 +47,15 @@ def watch_writer(store, write, is_right):
 
 # --- Pipelines
 
-@case
-def crossed_pipelines_see_each_other(store):
+def test_crossed_pipelines_see_each_other(store):
     clients = store.clients(2)
     for _ in range(RACES):
         clients[0].call("DEL", A, B)
         first, second = send_at_once(clients, [[["SET", A, 1], ["GET", B]], [["SET", B, 1], ["GET", A]]])
-        require(first[1] or second[1], "both pipelines have read nothing")
+        assert first[1] or second[1], "both pipelines have read nothing"
 
 
-@case
-def a_pointer_follows_its_page(store):
+def test_a_pointer_follows_its_page(store):
     def is_right(client):
         page = client.call("GET", "pointer")
         return page is None or client.call("EXISTS", page) == 1
@@ -72,8 +64,7 @@ def a_pointer_follows_its_page(store):
                  is_right)
 
 
-@case
-def a_job_follows_its_hash(store):
+def test_a_job_follows_its_hash(store):
     def is_right(client):
         job = client.call("RPOP", "jobs")
         return job is None or client.call("HGET", job, "task") == "send"
@@ -82,8 +73,7 @@ def a_job_follows_its_hash(store):
                                                            ["LPUSH", "jobs", f"job:{n}"]]), is_right)
 
 
-@case
-def pipelined_reads_keep_their_order(store):
+def test_pipelined_reads_keep_their_order(store):
     def is_right(client):
         later, earlier = (int(value or 0) for value in client.pipeline([["GET", B], ["GET", A]]))
         return earlier >= later
@@ -91,8 +81,7 @@ def pipelined_reads_keep_their_order(store):
     watch_writer(store, lambda client, n: [client.call("SET", key, n) for key in (A, B)], is_right)
 
 
-@case
-def a_cache_entry_is_never_without_its_tag(store):
+def test_a_cache_entry_is_never_without_its_tag(store):
     """An entry whose tag does not name it would survive the invalidation, and stay stale for ever."""
     def is_right(client):
         entry, tagged = client.multi([["GET", A], ["SMEMBERS", B]])
@@ -105,16 +94,14 @@ def a_cache_entry_is_never_without_its_tag(store):
     watch_writer(store, write, is_right)
 
 
-@case
-def each_command_of_a_pipeline_has_its_own_outcome(store):
+def test_each_command_of_a_pipeline_has_its_own_outcome(store):
     replies = send_at_once([store.client()], [[["SET", A, "text"], ["INCR", A], ["LPUSH", B, 1], ["GET", B]]])[0]
     assert [type(reply) for reply in replies] == [str, ErrorReply, int, ErrorReply], "the kinds of replies"
 
 
 # --- Commands about all keys
 
-@case
-def only_one_script_finds_no_lock(store):
+def test_only_one_script_finds_no_lock(store):
     script = "if #redis.call('KEYS', 'lock:*') > 0 then return 0 end redis.call('SET', ARGV[1], 1) return 1"
     clients, locks = store.clients(2), [key_in(shard, "lock") for shard in (2, 9)]
     for _ in range(RACES):
@@ -123,15 +110,13 @@ def only_one_script_finds_no_lock(store):
         assert sorted(replies) == [[0], [1]], "the winners"
 
 
-@case
-def listings_are_of_one_moment(store):
+def test_listings_are_of_one_moment(store):
     store.client().call("SET", KEYS[0], "moving")
     watch_writer(store, lambda client, n: client.call("RENAME", KEYS[(n - 1) % SHARDS], KEYS[n % SHARDS]),
                  lambda client: (client.call("DBSIZE"), len(client.call("KEYS", "*"))) == (1, 1))
 
 
-@case
-def scripts_count_flush_and_swap(store):
+def test_scripts_count_flush_and_swap(store):
     client = store.client()
     client.call(*mset(KEYS, "old"))
     script = """local seen = {redis.call('DBSIZE')}
@@ -146,8 +131,7 @@ def scripts_count_flush_and_swap(store):
             == [[B], "new", "OK", SHARDS - 1, "older"]), "the databases afterwards"
 
 
-@case
-def a_transaction_lists_beside_its_keys(store):
+def test_a_transaction_lists_beside_its_keys(store):
     client = store.client()
     client.call("SET", B, 1)
     _, listed, _, counted = client.multi([["SET", A, 1], ["KEYS", "*"], ["DEL", B], ["DBSIZE"]])
@@ -158,10 +142,9 @@ def a_transaction_lists_beside_its_keys(store):
     assert client.multi([["FLUSHALL"], ["SET", B, 3], ["DBSIZE"]]) == ["OK", "OK", 1], "a write after a flush"
 
 
-@case
-def a_numbered_mset_is_atomic(store):
+def test_a_numbered_mset_is_atomic(store):
     if not store.cluster:
-        return
+        pytest.skip("Valkey has no sessions")
     sessions = {}
 
     def write(client, n):
@@ -172,56 +155,54 @@ def a_numbered_mset_is_atomic(store):
     watch_writer(store, write, lambda client: len(set(client.call("MGET", *KEYS))) == 1)
 
 
-@case
-def long_msets_do_not_mix(store):
+@pytest.mark.parametrize("count", [70_000, 140_000])
+def test_long_msets_do_not_mix(store, count):
     clients = store.clients(2)
-    for count in (70_000, 140_000):
-        keys = [f"k{n}" for n in range(count)]
-        assert send_at_once(clients, [[mset(keys, "one")], [mset(keys[::-1], "two")]]) == [["OK"]] * 2, "replies"
-        assert len(set(clients[0].call("MGET", *keys))) == 1, f"different values of {count} keys"
+    keys = [f"k{n}" for n in range(count)]
+    assert send_at_once(clients, [[mset(keys, "one")], [mset(keys[::-1], "two")]]) == [["OK"]] * 2, "replies"
+    assert len(set(clients[0].call("MGET", *keys))) == 1, f"different values of {count} keys"
 
 
-@case
-def a_script_deletes_140000_keys(store):
+DELETE_BY_TAG = "for _, key in ipairs(redis.call('SMEMBERS', KEYS[1])) do redis.call('DEL', key) end"
+DELETE_BY_SCAN = """local cursor = '0'
+    repeat
+      local page = redis.call('SCAN', cursor, 'MATCH', 'cache:*', 'COUNT', 1000)
+      if #page[2] > 0 then redis.call('DEL', unpack(page[2])) end
+      cursor = page[1]
+    until cursor == '0'"""
+
+
+@pytest.mark.parametrize("script", [DELETE_BY_TAG, DELETE_BY_SCAN], ids=["by-tag", "by-scan"])
+def test_a_script_deletes_140000_keys(store, script):
     client = store.client()
-    by_tag = ("for _, key in ipairs(redis.call('SMEMBERS', KEYS[1])) do redis.call('DEL', key) end "
-              "redis.call('DEL', KEYS[1])")
-    by_scan = """local cursor = '0'
-        repeat
-          local page = redis.call('SCAN', cursor, 'MATCH', 'cache:*', 'COUNT', 1000)
-          if #page[2] > 0 then redis.call('DEL', unpack(page[2])) end
-          cursor = page[1]
-        until cursor == '0'"""
-    for script in (by_tag, by_scan + " redis.call('DEL', KEYS[1])"):
-        fill(client, "cache:", 140_000)
-        client.call("SADD", "tag", *(f"cache:{n}" for n in range(140_000)))
-        client.call("EVAL", script, 1, "tag")
-        assert client.call("DBSIZE") == 0, "the keys that are left"
+    fill(client, "cache:", 140_000)
+    client.call("SADD", "tag", *(f"cache:{n}" for n in range(140_000)))
+    client.call("EVAL", script + " redis.call('DEL', KEYS[1])", 1, "tag")
+    assert client.call("DBSIZE") == 0, "the keys that are left"
 
 
 # --- Limits
 
-@case
-def all_arguments_may_be_as_long_as_a_string(store):
+@pytest.mark.parametrize("size", [9_000_000, 64 << 20])
+def test_all_arguments_may_be_as_long_as_a_string(store, size):
     client, subscriber = store.clients(2)
     limit = int(client.call("CONFIG", "GET", "proto-max-bulk-len")[1])
-    require(limit >= 64 << 20, f"the limit is only {limit}")
+    assert limit >= 64 << 20, f"the limit is only {limit}"
     subscriber.call("SUBSCRIBE", "results")
-    for value in ("r" * 9_000_000, "r" * (64 << 20)):
-        client.call("PUBLISH", "results", value)
-        require(subscriber.receive() == ["message", "results", value], "the subscriber gets the message")
-        for write, read in ((["RPUSH", A, value], ["LPOP", A]), (["HSET", A, "f", value], ["HGET", A, "f"]),
-                            (["EVAL", "redis.call('SET', KEYS[2], ARGV[1])", 2, B, A, value], ["GET", A])):
-            client.call(*write)
-            require(client.call(*read) == value, f"{write[0]} keeps its value")
-            client.call("DEL", A)
-        client.call("XADD", A, "*", "f", value)
-        require(client.call("XRANGE", A, "-", "+")[0][1] == ["f", value], "XADD keeps its value")
+    value = "r" * size
+    client.call("PUBLISH", "results", value)
+    require(subscriber.receive() == ["message", "results", value], "the subscriber gets the message")
+    for write, read in ((["RPUSH", A, value], ["LPOP", A]), (["HSET", A, "f", value], ["HGET", A, "f"]),
+                        (["EVAL", "redis.call('SET', KEYS[2], ARGV[1])", 2, B, A, value], ["GET", A])):
+        client.call(*write)
+        require(client.call(*read) == value, f"{write[0]} keeps its value")
         client.call("DEL", A)
+    client.call("XADD", A, "*", "f", value)
+    require(client.call("XRANGE", A, "-", "+")[0][1] == ["f", value], "XADD keeps its value")
+    client.call("DEL", A)
 
 
-@case
-def a_script_lists_often_and_much(store):
+def test_a_script_lists_often_and_much(store):
     client = store.client()
     fill(client, "worker:", 300)
     often = "local n = 0 for i = 0, 299 do n = n + #redis.call('KEYS', 'worker:' .. i) end return n"
@@ -231,8 +212,7 @@ def a_script_lists_often_and_much(store):
     assert client.call("EVAL", once, 0) == ["0", 20_300], "one SCAN with a large COUNT"
 
 
-@case
-def a_script_returns_150_megabytes(store):
+def test_a_script_returns_150_megabytes(store):
     client, message = store.client(), "m" * 100_000
     for begin in range(0, 1500, 100):
         client.call("HSET", A, *itertools.chain(*((n, message) for n in range(begin, begin + 100))))
@@ -240,8 +220,7 @@ def a_script_returns_150_megabytes(store):
     require(client.call("EVAL", script, 2, A, B) == [message] * 1500, "the script returns all messages")
 
 
-@case
-def scripts_ask_their_node(store):
+def test_scripts_ask_their_node(store):
     client, subscriber = store.clients(2)
     subscriber.call("SUBSCRIBE", "news")
     script = ("redis.call('INCR', KEYS[1]) "
@@ -251,8 +230,7 @@ def scripts_ask_their_node(store):
         assert client.call("EVAL", "return redis.call('CLUSTER', 'KEYSLOT', 'foo')", 0) == 12182, "the slot"
 
 
-@case
-def scripts_run_above_max_data(store):
+def test_scripts_run_above_max_data(store):
     client = store.client()
     fill(client, "filler:", 1000)
     bound = "max-data" if store.cluster else "maxmemory"
@@ -267,38 +245,19 @@ def scripts_run_above_max_data(store):
         client.call("CONFIG", "SET", bound, 0)
 
 
-@case
-def databases_can_be_raised(store):
+def test_databases_can_be_raised(store, binary, start_node, directory):
     if not store.cluster:
-        return
+        pytest.skip("Valkey cannot change the number of databases")
     client = store.client()
     client.pipeline([["CONFIG", "SET", "databases", 256], ["SELECT", 255], mset(KEYS, "high"), ["MOVE", A, 17],
                      ["SWAPDB", 255, 100], ["SELECT", 17], ["FLUSHDB"], ["SET", B, "later"]])
-    require(isinstance(client.attempt("CONFIG", "SET", "databases", 16), ErrorReply), "the number cannot fall")
+    assert isinstance(client.attempt("CONFIG", "SET", "databases", 16), ErrorReply), "the number cannot fall"
     store.cluster.terminate()
     store.cluster.start()
     counts = store.client(1).pipeline([word for n in (17, 100, 255) for word in (["SELECT", n], ["DBSIZE"])])[1::2]
     assert counts == [1, SHARDS - 1, 0], "the keys after a restart"
-    binary, backup = store.cluster.nodes[0].command[0], os.path.join(harness.temporary_directory(), "backup")
-    target = harness.Node(binary, harness.temporary_directory()).started()
+    backup, target = os.path.join(directory, "backup"), start_node()
     for command, port in ("backup", store.cluster.ports[0]), ("restore", target.port):
         done = harness.run([binary, command, backup, "--node", f"127.0.0.1:{port}"], 60)
-        require(done.returncode == 0, f"{command} has failed: {done.stderr}")
+        assert done.returncode == 0, f"{command} has failed: {done.stderr}"
     assert text_connection(target.port).pipeline([["SELECT", 100], ["DBSIZE"]])[1] == SHARDS - 1, "the restored keys"
-
-
-def test(binary, names):
-    chosen, failed = select(CASES, names), []
-    for shards in [None] if os.path.basename(binary) == "valkey-server" else [1, SHARDS]:
-        mark = harness.mark()
-        store = Store(binary, shards)
-        for function in chosen:
-            title = f"{function.__name__}[{shards or 'Valkey'}]"
-            if not passes(title, lambda: store.run(function)):
-                failed.append(title)
-        harness.clean_up(mark)
-    require(not failed, " ".join(failed))
-
-
-if __name__ == "__main__":
-    harness.main(test, 600)

@@ -1,21 +1,25 @@
-#!/usr/bin/python3
-"""Tests that a subscriber whose connection stays open gets every message and keyspace event, once and in order.
-
-    tests/real/pubsub_delivery.py build/release/mneme
-"""
+"""Tests that a subscriber whose connection stays open gets every message and keyspace event, once and in order."""
 
 import contextlib
 import itertools
 import signal
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
 
 import harness
-from harness import Closed, Connection, require
-from support import generators
+from harness import Closed, Connection
 
 PUBLISH_LUA = "redis.call('INCR', KEYS[1]) return redis.call('PUBLISH', 'news', ARGV[1])"
 EVENTS = "__keyevent@0__:set"
+
+
+@pytest.fixture(scope="module")
+def cluster(start_cluster):
+    """Each test restarts the nodes that it has ended."""
+    return start_cluster("--notify-keyspace-events", "E$")
 
 
 def subscribed(node, channel):
@@ -25,7 +29,7 @@ def subscribed(node, channel):
 
 
 def next_message(subscriber):
-    return generators.strings_of(subscriber.reply()[0])[1][2].decode()
+    return subscriber.receive()[2].decode()
 
 
 def expect(subscriber, messages, what):
@@ -34,7 +38,7 @@ def expect(subscriber, messages, what):
             got = next_message(subscriber)
         except Closed:
             raise harness.Failed(f"{what}: the subscriber is disconnected after {at} of {len(messages)} messages")
-        require(got == message, f"{what}: message {at} is {got[:20]}, not {message[:20]}")
+        assert got == message, f"{what}: message {at} is {got[:20]}, not {message[:20]}"
 
 
 @contextlib.contextmanager
@@ -54,7 +58,7 @@ def publish(client, way, message):
         reply = client.ask_all([["MULTI"], ["INCR", "count"], ["PUBLISH", "news", message], ["EXEC"]])[-1]
     else:
         reply = client.ask("EVAL", PUBLISH_LUA, 1, "count", message)
-    require(not reply.startswith(b"-"), f"publishing {message[:20]} gets {reply}")
+    assert not reply.startswith(b"-"), f"publishing {message[:20]} gets {reply}"
     return message
 
 
@@ -63,7 +67,7 @@ def roles(cluster):
     return [leader, *(node for node in cluster.nodes if node is not leader)]
 
 
-def pause(cluster):
+def test_a_paused_node_delivers_all_messages_in_order(cluster):
     """The messages of two nodes keep their order, although one of these dies before the subscriber's node resumes."""
     leader, other, listening = roles(cluster)
     subscriber = subscribed(listening, "news")
@@ -84,20 +88,20 @@ def pause(cluster):
     other.started()
 
 
-def rolling_restart(cluster):
+def test_a_rolling_restart_loses_no_message(cluster):
     listening, *others = cluster.nodes
     subscriber = subscribed(listening, "news")
     sent = []
     for node in others:
         sent.append(publish(Connection(node.port), 2, f"before n{node.id}"))
-        require(node.terminate() == 0, "a node stops in order")
+        assert node.terminate() == 0, "a node stops in order"
         sent.append(publish(Connection(listening.port), 0, f"without n{node.id}"))
         node.started()
         sent.append(publish(Connection(node.port), 2, f"after n{node.id}"))
     expect(subscriber, sent, "in a rolling restart")
 
 
-def too_many_messages(cluster):
+def test_a_subscriber_is_disconnected_before_a_gap(cluster):
     """Nodes keep 32 MiB of messages, so the paused node cannot get all, and must say so."""
     leader, _, listening = roles(cluster)
     subscriber, cache = subscribed(listening, "news"), subscribed(listening, "__redis__:invalidate")
@@ -109,8 +113,8 @@ def too_many_messages(cluster):
             client.ask("PUBLISH", "other", "x" * 2**20)
         publish(client, 0, "after the gap")
     rest = subscriber.rest()
-    require(b"after the gap" not in rest, f"a subscriber gets a message that follows a gap, after {first}")
-    require(b"pong" in cache.ask("PING"), "a subscriber of invalidations stays connected")
+    assert b"after the gap" not in rest, f"a subscriber gets a message that follows a gap, after {first}"
+    assert b"pong" in cache.ask("PING"), "a subscriber of invalidations stays connected"
     again = subscribed(listening, "news")
     expect(again, [publish(client, 0, "anew")], "after a disconnection")
 
@@ -125,62 +129,48 @@ def write_until_stopped(node, prefix, acknowledged, stopped):
         acknowledged.extend(key for key, reply in zip(keys, replies) if reply == b"+OK\r\n")
 
 
-def events_in_failover(cluster, round):
-    """The leader cannot reach the subscriber's node while it commits, and then dies."""
+@pytest.mark.parametrize("is_paused", [True, False], ids=["paused", "running"])
+def test_a_failover_delivers_each_event_once_and_in_order(cluster, is_paused):
+    """The leader dies while it commits. If the subscriber's node is paused, the leader could not reach it before."""
     leader, other, listening = roles(cluster)
     subscribers = [subscribed(listening, EVENTS), subscribed(other, EVENTS)]
     acknowledged, stopped = [], threading.Event()
-    writer = threading.Thread(target=write_until_stopped, args=(other, f"k{round}", acknowledged, stopped))
+    prefix = "paused" if is_paused else "running"
 
     def more_writes():
         wanted = len(acknowledged) + 200
         harness.wait_until(lambda: len(acknowledged) >= wanted, 60, "writes are acknowledged")
 
-    writer.start()
-    try:
-        more_writes()
-        with paused(listening) if round == 0 else contextlib.nullcontext():
-            time.sleep(1.5 if round == 0 else 0)
+    with ThreadPoolExecutor(1) as pool:
+        writer = pool.submit(write_until_stopped, other, prefix, acknowledged, stopped)
+        try:
             more_writes()
-            leader.kill()
-        more_writes()
-    finally:
-        stopped.set()
-        writer.join()
+            with paused(listening) if is_paused else contextlib.nullcontext():
+                time.sleep(1.5 if is_paused else 0)
+                more_writes()
+                leader.kill()
+            more_writes()
+        finally:
+            stopped.set()
+            writer.result()
     client = Connection(other.port)
-    require(client.ask("SET", "end", 1) == b"+OK\r\n", "the last write is acknowledged")
+    assert client.ask("SET", "end", 1) == b"+OK\r\n", "the last write is acknowledged"
     known = set(acknowledged)
-    stored = {key.decode() for key in generators.strings_of(client.ask("KEYS", f"k{round}:*"))[1]}
+    stored = {key.decode() for key in client.call("KEYS", f"{prefix}:*")}
     for subscriber in subscribers:
         keys = list(iter(lambda: next_message(subscriber), "end"))
-        require(sorted(keys) == sorted(stored), f"{len(stored)} keys are set, and {len(keys)} events arrive")
-        require([key for key in keys if key in known] == acknowledged, "events arrive in the order of their writes")
+        assert sorted(keys) == sorted(stored), f"{len(stored)} keys are set, and {len(keys)} events arrive"
+        assert [key for key in keys if key in known] == acknowledged, "events arrive in the order of their writes"
     leader.started()
 
 
-def without_quorum(binary):
+def test_a_node_without_a_quorum_disconnects_its_subscribers(start_cluster):
     """A lone node can neither promise that its messages arrive, nor know what its subscribers miss."""
-    cluster = harness.Cluster(binary, flags=["--election-timeout", "400", "--heartbeat", "50",
-                                             "--request-timeout", "1000"]).start()
+    cluster = start_cluster("--election-timeout", "400", "--heartbeat", "50", "--request-timeout", "1000")
     lone, *others = cluster.nodes
     subscriber, client = subscribed(lone, "news"), Connection(lone.port)
     for node in others:
         node.kill()
     reply = client.ask("PUBLISH", "news", "alone")
-    require(reply.startswith(b"-UNCERTAIN"), f"PUBLISH on a lone node gets {reply}")
+    assert reply.startswith(b"-UNCERTAIN"), f"PUBLISH on a lone node gets {reply}"
     subscriber.rest()
-
-
-def test(binary, arguments):
-    cluster = harness.Cluster(binary, flags=["--notify-keyspace-events", "E$"]).start()
-    pause(cluster)
-    rolling_restart(cluster)
-    too_many_messages(cluster)
-    for round in range(2):
-        events_in_failover(cluster, round)
-    cluster.kill()
-    without_quorum(binary)
-
-
-if __name__ == "__main__":
-    harness.main(test, 240)

@@ -1,30 +1,24 @@
 """Tests that three nodes give Valkey's results, with 1 shard and with 16.
 
-usage: same_results_as_valkey.py MNEME [CASE...]
-
-With the path of valkey-server (9.1 or later) in place of MNEME, the cases check their own expectations.
+With the path of valkey-server (9.1 or later) as --mneme, the tests check their own expectations.
 """
 import contextlib
 import hashlib
 import itertools
-import os
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
 
 import harness
-from harness import ErrorReply, eventually, request, require
-from support.layouts import A, B, KEYS, SHARDS, Store, key_in, key_per_shard, mset
+from harness import ErrorReply, eventually, request
+from support.layouts import A, B, KEYS, SHARDS, key_in, key_per_shard, mset
 from support.text_clients import concurrently
 
 TRIES = 20  # of a race
 SLOW_LOOP = "for i = 1, 1.5e7 do end "
 CLOCK_ROUNDING_MS = 2  # an expiry is converted to the shard's log time and back
-CASES = []
-
-
-def case(function):
-    CASES.append(function)
-    return function
 
 
 # --- Races: the result must be that of one of the two serial orders
@@ -41,7 +35,7 @@ def race(store, first, second, observe, allowed, prepare=()):
         other.send(request(*second))
         if (seen := observe(observer, [one.receive(), other.receive()])) not in allowed:
             wrong.append(seen)
-    require(not wrong, f"{len(wrong)} of {TRIES} tries match no serial order, such as {wrong[:1]}")
+    assert not wrong, f"{len(wrong)} of {TRIES} tries match no serial order, such as {wrong[:1]}"
 
 
 def load_library(edition, padding=0):
@@ -69,14 +63,12 @@ def databases(client, count):
     return [set(client.pipeline([["SELECT", number], ["MGET", *KEYS], ["SELECT", 0]])[1]) for number in range(count)]
 
 
-@case
-def function_load_race(store):
+def test_racing_function_loads_leave_one_edition(store):
     race(store, load_library(1), load_library(2), lambda client, replies: (replies, editions(client)),
          [(["library"] * 2, {edition}) for edition in (1, 2)])
 
 
-@case
-def script_flush_race(store):
+def test_script_flush_and_load_have_a_serial_order(store):
     sha = hashlib.sha1(b"return 1").hexdigest()
 
     def observe(client, replies):
@@ -89,27 +81,23 @@ def script_flush_race(store):
          [(["OK", sha], [1], {1}), (["OK", sha], [0], {"NOSCRIPT"})])
 
 
-@case
-def swapdb_flushdb_race(store):
+def test_swapdb_and_flushdb_have_a_serial_order(store):
     race(store, ["SWAPDB", 0, 1], ["FLUSHDB"], lambda client, replies: replies + databases(client, 2),
          [["OK", "OK", {None}, {"0"}], ["OK", "OK", {"1"}, {None}]], fill_databases(2))
 
 
-@case
-def swapdb_race(store):
+def test_two_swapdbs_have_a_serial_order(store):
     race(store, ["SWAPDB", 0, 1], ["SWAPDB", 1, 2], lambda client, replies: replies + databases(client, 3),
          [["OK", "OK", {"1"}, {"2"}, {"0"}], ["OK", "OK", {"2"}, {"0"}, {"1"}]], fill_databases(3))
 
 
-@case
-def mset_race(store):
-    for keys in ([A, B], KEYS):
-        race(store, mset(keys, 1), mset(keys, 2), lambda client, replies: [*replies, set(client.call("MGET", *keys))],
-             [["OK", "OK", {"1"}], ["OK", "OK", {"2"}]])
+@pytest.mark.parametrize("keys", [[A, B], KEYS], ids=["two-keys", "all-shards"])
+def test_two_msets_have_a_serial_order(store, keys):
+    race(store, mset(keys, 1), mset(keys, 2), lambda client, replies: [*replies, set(client.call("MGET", *keys))],
+         [["OK", "OK", {"1"}], ["OK", "OK", {"2"}]])
 
 
-@case
-def del_rename_race(store):
+def test_del_and_rename_have_a_serial_order(store):
     """The pairs of keys differ in which nodes lead their shards."""
     for command, a, b in zip(itertools.cycle(["DEL", "UNLINK"]), KEYS[:8], reversed(KEYS)):
         race(store, ["RENAME", a, b], [command, a, b], lambda client, replies: replies + client.call("MGET", a, b),
@@ -118,8 +106,7 @@ def del_rename_race(store):
 
 # --- Time. A key in ARGV is locked only when the script reaches it, so later than the declared keys.
 
-@case
-def time_never_falls(store):
+def test_time_never_falls(store):
     script = """local time, lag = redis.call('TIME'), 0
         local now = time[1] * 1e6 + time[2]
         for _, key in ipairs(ARGV) do
@@ -132,19 +119,18 @@ def time_never_falls(store):
         return max(client.call("EVAL", script, len(declared), *declared, *declared, B) for _ in range(2 * TRIES))
 
     lag = max(concurrently(work, store.clients(5)))
-    require(lag == 0, f"a script's TIME is {lag / 1000} ms before a time that the script has read")
+    assert lag == 0, f"a script's TIME is {lag / 1000} ms before a time that the script has read"
 
 
 def require_accurate(measure, subject):
     """measure() returns an error in ms. The best of three tries counts, because a busy machine can delay a node."""
     errors = []
     while not errors or errors[-1] > CLOCK_ROUNDING_MS:
-        require(len(errors) < 3, f"{subject} by {errors} ms")
+        assert len(errors) < 3, f"{subject} by {errors} ms"
         errors.append(measure())
 
 
-@case
-def pxat_in_slow_script(store):
+def test_pxat_is_exact_in_a_slow_script(store):
     client, expiry = store.client(), int(time.time() + 3600) * 1000
     script = SLOW_LOOP + "for _, key in ipairs({KEYS[1], ARGV[1]}) do redis.call('SET', key, 1, 'PXAT', ARGV[2]) end"
 
@@ -155,8 +141,7 @@ def pxat_in_slow_script(store):
     require_accurate(measure, "PEXPIRETIME differs from PXAT")
 
 
-@case
-def one_px_in_multi(store):
+def test_equal_px_in_multi_expire_together(store):
     client = store.client()
 
     def measure(commands):
@@ -187,8 +172,7 @@ class Subscriber:
         return events
 
 
-@case
-def event_order(store):
+def test_the_events_of_a_key_keep_their_order(store):
     subscriber, clients = Subscriber(store), store.clients(3)
     keys = [key_in(1 + number % (SHARDS - 1), f"event{number}") for number in range(5 * TRIES)]
     for number, key in enumerate(keys):
@@ -199,11 +183,10 @@ def event_order(store):
     eventually(subscriber.events, lambda events: all(len(events.get(key, [])) >= 2 for key in keys), "the events")
     events = subscriber.events()
     wrong = [events[key] for key in keys if events[key] != ["set", "del"]]
-    require(not wrong, f"{len(wrong)} of {len(keys)} keys have events such as {wrong[:1]}")
+    assert not wrong, f"{len(wrong)} of {len(keys)} keys have events such as {wrong[:1]}"
 
 
-@case
-def hexpired_arrives(store):
+def test_hexpired_arrives_exactly_once(store):
     """A field expires shortly before, during or after a transaction that uses its hash."""
     subscriber, client, keys = Subscriber(store), store.client(), []
     for words in (["HSET", "new", 1], ["HGET", "brief"], ["HDEL", "other"], ["HLEN"]):
@@ -226,7 +209,7 @@ def hexpired_arrives(store):
     eventually(wrong, lambda hashes: not hashes, "hashes without exactly one hexpired", 15)
 
 
-# --- text_connection-side caching
+# --- Client-side caching
 
 def tracking_client(store, *options, node=0, login=()):
     client = store.client(node)
@@ -256,20 +239,18 @@ def take_invalidations(store, client):
     return keys
 
 
-@case
-def reading_multi_invalidates_nothing(store):
+@pytest.mark.parametrize("mode", [[], ["BCAST"]], ids=["default", "bcast"])
+def test_reading_multi_invalidates_nothing(store, mode):
     other = store.client(1)
     other.pipeline([mset(KEYS, 1), ["MGET", *KEYS]])
-    for mode in ([], ["BCAST"]):
-        client = tracking_client(store, *mode)
-        take_invalidations(store, client)
-        client.call("MGET", *KEYS)
-        assert other.multi([["GET", key] for key in KEYS]) == ["1"] * SHARDS, "EXEC"
-        assert take_invalidations(store, client) == [], f"invalidated with the options {mode}"
+    client = tracking_client(store, *mode)
+    take_invalidations(store, client)
+    client.call("MGET", *KEYS)
+    assert other.multi([["GET", key] for key in KEYS]) == ["1"] * SHARDS, "EXEC"
+    assert take_invalidations(store, client) == [], f"invalidated with the options {mode}"
 
 
-@case
-def computed_keys_of_scripts_are_tracked(store):
+def test_computed_keys_of_scripts_are_tracked(store):
     other, script = store.client(1), "return {redis.call('GET', ARGV[1]), redis.call('STRLEN', ARGV[2])}"
     other.call(*mset([A, B], 7))
     for node in range(3):
@@ -288,27 +269,25 @@ def computed_keys_of_scripts_are_tracked(store):
     wait_for_invalidation(client, many[-1:])
 
 
-@case
-def noloop(store):
-    for mode in ([], ["BCAST"]):
-        client = tracking_client(store, "NOLOOP", *mode)
-        take_invalidations(store, client)
-        for commands in ([["MULTI"], ["SET", A, 1], ["SET", B, 1], ["EXEC"]], [mset([A, B], 2)], [["RENAME", A, B]],
-                         [["EVAL", "redis.call('MSET', KEYS[1], 3, KEYS[2], 3)", 2, A, B]], [["DEL", A, B]]):
-            if mode and commands[0][0] == "EVAL" and not store.cluster:
-                continue  # with BCAST, Valkey 9.1 reports the writes of a client's own script
-            client.call("MGET", A, B)
-            client.pipeline(commands)
-            assert take_invalidations(store, client) == [], f"invalidated by the own {commands[0][0]} {mode}"
+@pytest.mark.parametrize("mode", [[], ["BCAST"]], ids=["default", "bcast"])
+def test_noloop_hides_own_writes(store, mode):
+    client = tracking_client(store, "NOLOOP", *mode)
+    take_invalidations(store, client)
+    for commands in ([["MULTI"], ["SET", A, 1], ["SET", B, 1], ["EXEC"]], [mset([A, B], 2)], [["RENAME", A, B]],
+                     [["EVAL", "redis.call('MSET', KEYS[1], 3, KEYS[2], 3)", 2, A, B]], [["DEL", A, B]]):
+        if mode and commands[0][0] == "EVAL" and not store.cluster:
+            continue  # with BCAST, Valkey 9.1 reports the writes of a client's own script
+        client.call("MGET", A, B)
+        client.pipeline(commands)
+        assert take_invalidations(store, client) == [], f"invalidated by the own {commands[0][0]} {mode}"
 
 
-@case
-def xread_block_is_tracked(store):
+def test_xread_block_is_tracked(store):
     writer = store.client(1)
     writer.call("XADD", A, "1-1", "field", 1)
     client = tracking_client(store)
     take_invalidations(store, client)
-    require(client.call("XREAD", "BLOCK", 0, "STREAMS", A, 0), "XREAD returns the existing entry")
+    assert client.call("XREAD", "BLOCK", 0, "STREAMS", A, 0), "XREAD returns the existing entry"
     writer.call("XADD", A, "2-1", "field", 1)
     wait_for_invalidation(client, [A])
 
@@ -321,10 +300,9 @@ def xread_block_is_tracked(store):
     wait_for_invalidation(client, [B])
 
 
-@case
-def bcast_hides_forbidden_databases(store):
+def test_bcast_hides_forbidden_databases(store):
     if not store.cluster:
-        return  # Valkey 9.1 reports these names
+        pytest.skip("Valkey 9.1 reports these names")
     writer = store.client()
     writer.call("ACL", "SETUSER", "tenant", "on", ">password", "+@all", "~*", "db=0")
     client = tracking_client(store, "BCAST", login=["AUTH", "tenant", "password"])
@@ -334,8 +312,7 @@ def bcast_hides_forbidden_databases(store):
     assert take_invalidations(store, client) == [], "names from database 1"
 
 
-@case
-def bcast_reports_own_write_with_reply(store):
+def test_bcast_reports_own_write_with_reply(store):
     """Valkey sends the message directly behind the reply, so the message precedes the reply to a later PING."""
     late = []
     for node in range(3):
@@ -349,13 +326,12 @@ def bcast_reports_own_write_with_reply(store):
             seen = invalidated(client)
             late += [key for key in keys if not seen & {key, None}]
             client.pushes.clear()
-    require(not late, f"{len(late)} own writes were not reported with their replies, such as {late[:3]}")
+    assert not late, f"{len(late)} own writes were not reported with their replies, such as {late[:3]}"
 
 
 # --- Commands that must not be refused
 
-@case
-def multi_with_one_global_command(store):
+def test_multi_takes_one_global_command(store):
     client = store.client()
     client.call(*mset(KEYS, 1))
     assert client.multi([["DBSIZE"]]) == [SHARDS], "DBSIZE"
@@ -366,8 +342,7 @@ def multi_with_one_global_command(store):
         assert client.call("EXISTS", *KEYS) == 0, f"keys after {flush}"
 
 
-@case
-def multi_with_several_global_commands(store):
+def test_multi_takes_several_global_commands(store):
     client = store.client()
     client.call(*mset(KEYS, 1))
     assert client.multi([["FLUSHALL"], ["DBSIZE"], ["KEYS", "*"]]) == ["OK", 0, []], "EXEC"
@@ -375,8 +350,7 @@ def multi_with_several_global_commands(store):
     assert client.multi([["DBSIZE"], ["KEYS", B], ["FLUSHALL"], ["DBSIZE"]]) == [SHARDS, [B], "OK", 0], "EXEC"
 
 
-@case
-def info_in_script(store):
+def test_info_in_a_script_is_equal_on_all_replicas(store):
     """The script stores the text, so a value that differs between replicas changes their digests."""
     client = store.client()
     script = """local text = redis.call('INFO', unpack(ARGV))
@@ -385,7 +359,7 @@ def info_in_script(store):
     version = next(line for line in client.call("INFO", "server").split() if line.startswith("redis_version:"))
     for keys, sections in itertools.product(([], [A], [A, B]), ([], ["server"], ["everything"])):
         text = client.call("EVAL", script, len(keys), *keys, *sections)
-        require(text.startswith("# Server\r\n") and version in text.split(), f"INFO {sections} -> {text!r:.300}")
+        assert text.startswith("# Server\r\n") and version in text.split(), f"INFO {sections} -> {text!r:.300}"
         for node, key in itertools.product(range(3), keys):
             assert store.client(node).call("GET", key) == text, "the stored text"
     assert client.call("EVAL_RO", script, 0, "unknown") == "", "an unknown section"
@@ -393,20 +367,18 @@ def info_in_script(store):
         harness.wait_until(lambda: harness.replicas_agree(store.cluster.nodes), 60, "the replicas agree")
 
 
-@case
-def module_list(store):
+def test_module_list_works_in_multi_but_not_in_a_script(store):
     client = store.client()
     modules = client.call("MODULE", "LIST")
     built_in = [["name", name, "ver", 80000, "path", "", "args", []] for name in ("ReJSON", "search")]
-    require(modules in ([], [["name", "lua", "ver", 1, "path", "lua", "args", []]], built_in),
-            f"MODULE LIST -> {modules}")
+    assert modules in ([], [["name", "lua", "ver", 1, "path", "lua", "args", []]], built_in), (
+        f"MODULE LIST -> {modules}")
     assert client.multi([["MODULE", "LIST"]]) == [modules], "EXEC"
     reply = client.attempt("EVAL", "return redis.call('MODULE', 'LIST')", 0)
-    require(isinstance(reply, ErrorReply) and "not allowed from script" in reply.text, f"in a script: {reply}")
+    assert isinstance(reply, ErrorReply) and "not allowed from script" in reply.text, f"in a script: {reply}"
 
 
-@case
-def hot_keys(store):
+def test_thirty_clients_update_the_same_keys_without_loss(store):
     script = "local n = redis.call('INCR', KEYS[1]) redis.call('SET', 'job:' .. n, ARGV[1]) return n"
     connections, rounds = 30, 5
 
@@ -427,20 +399,17 @@ def hot_keys(store):
             == [total, str(total), total, 2 * total + 2]), "the totals"
 
 
-@case
-def oversized_mset_and_del(store):
-    """The commands exceed a cross-shard commit: first by the number and names of their keys, then by their values."""
+@pytest.mark.parametrize("count, value", [(66_000, "1"), (36, "x" * 1_000_000)], ids=["many-keys", "long-values"])
+def test_mset_and_del_may_exceed_a_cross_shard_commit(store, count, value):
     client = store.client()
-    for count, value in ((66_000, "1"), (36, "x" * 1_000_000)):
-        keys = [f"{n:070}" for n in range(count)]
-        assert client.call(*mset(keys, value)) == "OK", "MSET"
-        assert client.pipeline([["DBSIZE"], ["GET", keys[-1]]]) == [count, value], "after MSET"
-        assert client.call("DEL", *keys) == count, "DEL"
-        assert client.call("DBSIZE") == 0, "keys after DEL"
+    keys = [f"{n:070}" for n in range(count)]
+    assert client.call(*mset(keys, value)) == "OK", "MSET"
+    assert client.pipeline([["DBSIZE"], ["GET", keys[-1]]]) == [count, value], "after MSET"
+    assert client.call("DEL", *keys) == count, "DEL"
+    assert client.call("DBSIZE") == 0, "keys after DEL"
 
 
-@case
-def small_fields_of_large_hashes(store):
+def test_a_script_reads_small_fields_of_many_large_hashes(store):
     client, count, data = store.client(), 1000, b"x" * 100_000
     for first in range(0, count, 20):
         client.pipeline([["HSET", f"job:{n}", "attempts", 1, "data", data, "delay", n]
@@ -457,38 +426,40 @@ def small_fields_of_large_hashes(store):
 
 def kill_sender(store, commands, observe, is_uniform):
     """Kills each node in turn while it executes `commands`. The shards must become alike before the node returns."""
+    if not store.cluster:
+        pytest.skip("Valkey is a single process")
+
     def send(client, is_running):
         with contextlib.suppress(harness.Closed, OSError):
             for number, words in enumerate(commands):
                 if not isinstance(client.attempt(*words), ErrorReply) and number >= 3:
                     is_running.set()
 
-    for number, node in enumerate(store.cluster.nodes if store.cluster else []):
+    for number, node in enumerate(store.cluster.nodes):
         is_running, observer = threading.Event(), store.client(number + 1)
-        sender = threading.Thread(target=send, args=(store.client(number), is_running), daemon=True)
-        sender.start()
+        pool = ThreadPoolExecutor(1)
+        sender = pool.submit(send, store.client(number), is_running)
         try:
-            require(is_running.wait(60), "the commands succeed before the kill")
+            assert is_running.wait(60), "the commands succeed before the kill"
             time.sleep(0.005 + 0.003 * number)
             node.kill()
-            sender.join()
+            sender.result()
             eventually(lambda: observe(observer), is_uniform, f"the shards without node {node.id}", 20)
         finally:
             node.kill()
+            pool.shutdown()
             node.started(60)
         observer = store.client(number)
         eventually(lambda: observe(observer), is_uniform, f"the shards with node {node.id} restarted", 20)
 
 
-@case
-def kill_during_function_load(store):
+def test_a_kill_during_function_load_leaves_one_edition(store):
     """A long library takes several writes to a socket, so the kill can fall between two shards."""
     kill_sender(store, (load_library(edition, 100_000) for edition in itertools.count()), editions,
                 lambda seen: [type(edition) for edition in seen] == [int])
 
 
-@case
-def kill_during_swapdb(store):
+def test_a_kill_during_swapdb_leaves_all_shards_alike(store):
     def observe(client):
         try:
             return databases(client, 2)
@@ -498,20 +469,3 @@ def kill_during_swapdb(store):
     store.client().pipeline(fill_databases(2))
     kill_sender(store, itertools.repeat(["SWAPDB", 0, 1]), observe,
                 lambda seen: seen in ([{"0"}, {"1"}], [{"1"}, {"0"}]))
-
-
-def test(binary, names):
-    chosen, failed = select(CASES, names), []
-    for shards in [None] if os.path.basename(binary) == "valkey-server" else [1, SHARDS]:
-        mark = harness.mark()
-        store = Store(binary, shards)
-        for function in chosen:
-            title = f"{function.__name__}[{shards or 'Valkey'}]"
-            if not passes(title, lambda: store.run(function)):
-                failed.append(title)
-        harness.clean_up(mark)
-    require(not failed, " ".join(failed))
-
-
-if __name__ == "__main__":
-    harness.main(test, 300)

@@ -1,16 +1,15 @@
 """Runs the scripts of scripts.txt, and seeded random input for the libraries' parsers, on a node and on
 redis-server 7.0. The replies must be the same bytes, except for the errors of CHANGED.
 
-usage: scripts.py MNEME [--seed N] [--inputs N]
+--seed and --commands choose the random input.
 """
-import argparse
 import json
-import os
 import pathlib
 import random
-import shutil
 
-import harness
+import pytest
+
+from harness import Connection
 
 # Shows all results of a call, with the types and the digits that a reply would lose.
 SHOW = """
@@ -78,37 +77,36 @@ def random_scripts(rng):
     yield showing("bit[a](b, c)"), 0, name, rng.randint(-2**35, 2**35) / 2, rng.randint(-40, 40)
 
 
-def test(binary, arguments):
-    parser = argparse.ArgumentParser()
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--inputs", type=int, default=500)
-    options = parser.parse_args(arguments)
-    if not shutil.which("redis-server") or " v=7.0." not in harness.run(["redis-server", "--version"]).stdout:
-        return "redis-server 7.0 not found; other versions have other error texts"
-    os.environ["LC_ALL"] = "C"  # Redis compares Lua's strings by its locale
-    compare_with_redis(binary, options, CHANGED)
+@pytest.fixture(scope="module")
+def node(start_node):
+    return start_node()
 
 
-def compare_with_redis(binary, options, changed):
-    redis = harness.Connection(harness.start_redis(harness.temporary_directory())[1])
-    node = harness.Connection(harness.Node(binary, harness.temporary_directory()).started().port)
+def connected(servers, version):
+    """Empties the servers, and returns a connection to each that speaks this version of RESP."""
+    connections = [Connection(server.port) for server in servers]
+    for connection in connections:
+        connection.ask_all([("HELLO", version), ("FLUSHALL",)])
+    return connections
+
+
+def require_same_replies(redis, mneme, batches):
     differences = []
-
-    def compare(scripts):
+    for scripts in batches:
         commands = [("EVAL", *script) for script in scripts]
-        for command, expected, got in zip(commands, redis.ask_all(commands), node.ask_all(commands)):
-            if got != expected and not any(text in expected for text in changed):
+        for command, expected, got in zip(commands, redis.ask_all(commands), mneme.ask_all(commands)):
+            if got != expected and not any(text in expected for text in CHANGED):
                 differences.append(f"{command[1].removeprefix(SHOW)} {command[3:]}\n  Redis {expected}\n  Mneme {got}")
-
-    for version in 2, 3:
-        for connection in redis, node:
-            connection.ask_all([("HELLO", version), ("FLUSHALL",)])
-        compare(listed_scripts())
-    rng = random.Random(options.seed)
-    for _ in range(options.inputs // 10):
-        compare(script for _ in range(10) for script in random_scripts(rng))
-    harness.require(not differences, f"{len(differences)} replies differ:\n" + "\n".join(differences[:40]))
+    assert not differences, f"{len(differences)} replies differ:\n" + "\n".join(differences[:40])
 
 
-if __name__ == "__main__":
-    harness.main(test, 120)
+@pytest.mark.parametrize("version", [2, 3], ids="RESP{}".format)
+def test_listed_scripts_get_the_replies_of_redis(redis_7_0, node, version):
+    require_same_replies(*connected([redis_7_0, node], version), [listed_scripts()])
+
+
+def test_random_input_for_the_libraries_gets_the_replies_of_redis(redis_7_0, node, option):
+    rng = random.Random(option("seed", 1))
+    batches = ([script for _ in range(10) for script in random_scripts(rng)]
+               for _ in range(option("commands", 500) // 10))
+    require_same_replies(*connected([redis_7_0, node], 3), batches)

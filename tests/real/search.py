@@ -1,7 +1,5 @@
 """Tests search on real nodes: the recall of a graph under changes, indexes across restarts and a reshard, documents in
 an exported file, an index that does not fit, and the costliest queries.
-
-usage: search.py MNEME
 """
 
 import json
@@ -11,7 +9,7 @@ import random
 import struct
 
 import harness
-from harness import Cluster, Node, bulk, require, wait_until
+from harness import ErrorReply, require, wait_until
 from support.costly_commands import NAMES_A_LIMIT
 
 PATIENCE = 120
@@ -21,19 +19,19 @@ POINTS = 6000  # enough for a graph
 
 def found(connection, *words):
     """Returns the total and the keys of a search, or None while the index is being built."""
-    connection.send(harness.request("FT.SEARCH", *words, "NOCONTENT", "DIALECT", 2))
-    raw, parts = connection.reply()
-    if raw.startswith((b"-TRYAGAIN", b"-CLUSTERDOWN")):
+    reply = connection.attempt("FT.SEARCH", *words, "NOCONTENT", "DIALECT", 2)
+    if isinstance(reply, ErrorReply) and reply.text.startswith(("TRYAGAIN", "CLUSTERDOWN")):
         return None
-    require(parts, f"the search gets {raw!r}")
-    return int(parts[0][0][1:]), [bulk(key).decode() for key, _ in parts[1:]]
+    assert isinstance(reply, list) and reply, f"the search gets {reply!r}"
+    total, *keys = reply
+    return total, [key.decode() for key in keys]
 
 
 def write_points(connection, chance, points, numbers):
     new = {f"p:{number}": [chance.gauss(0, 1) for _ in range(DIMENSIONS)] for number in numbers}
     writes = [("JSON.SET", key, "$", json.dumps({"at": at, "kind": key[-1]})) for key, at in new.items()]
     replies = connection.ask_all(writes)
-    require(set(replies) == {b"+OK\r\n"}, f"the writes get {set(replies)}")
+    assert set(replies) == {b"+OK\r\n"}, f"the writes get {set(replies)}"
     points.update(new)
 
 
@@ -44,7 +42,7 @@ def recall(connection, chance, points, kind=""):
         query = (f"@kind:{{{kind}}}" if kind else "*") + "=>[KNN 10 @at $centre]"
         _, keys = found(connection, "points", query, "PARAMS", 2, "centre", struct.pack(f"{DIMENSIONS}f", *centre))
         allowed = {key: math.dist(at, centre) for key, at in points.items() if key.endswith(kind)}
-        require(len(set(keys)) == 10 and set(keys) <= set(allowed), f"the search finds {keys}")
+        assert len(set(keys)) == 10 and set(keys) <= set(allowed), f"the search finds {keys}"
         hits += len(set(keys) & set(sorted(allowed, key=allowed.get)[:10]))
     return hits / 100
 
@@ -52,17 +50,17 @@ def recall(connection, chance, points, kind=""):
 def check_points(node, chance, points):
     connection = node.connect(PATIENCE)
     wait_until(lambda: found(connection, "points", "*"), PATIENCE, "the index is built")
-    require(found(connection, "points", "*")[0] == len(points), "the index has all keys")
+    assert found(connection, "points", "*")[0] == len(points), "the index has all keys"
     wait_until(lambda: b"unlinked_vectors\r\n:0" in connection.ask("FT.INFO", "points"), PATIENCE, "a whole graph")
-    require(min(recall(connection, chance, points, kind) for kind in ("", "7")) >= 0.95, "the nearest are found")
+    assert min(recall(connection, chance, points, kind) for kind in ("", "7")) >= 0.95, "the nearest are found"
 
 
-def indexes_follow_their_keys(binary):
-    cluster = Cluster(binary).start()
+def test_a_vector_index_follows_changes_a_restart_and_a_reshard(binary, start_cluster, start_node, directory):
+    cluster = start_cluster()
     connection, chance, points = cluster.nodes[0].connect(PATIENCE), random.Random(1), {}
     write_points(connection, chance, points, range(POINTS))
     schema = f"$.kind AS kind TAG $.at AS at VECTOR HNSW 6 TYPE FLOAT32 DIM {DIMENSIONS} DISTANCE_METRIC L2"
-    require(connection.ask("FT.CREATE", "points", "ON", "JSON", "SCHEMA", *schema.split()) == b"+OK\r\n", "FT.CREATE")
+    assert connection.ask("FT.CREATE", "points", "ON", "JSON", "SCHEMA", *schema.split()) == b"+OK\r\n", "FT.CREATE"
     for node in cluster.nodes:
         check_points(node, chance, points)
 
@@ -70,35 +68,31 @@ def indexes_follow_their_keys(binary):
     connection.ask("DEL", *gone)
     points = {key: points[key] for key in sorted(set(points) - set(gone))}
     write_points(connection, chance, points, chance.sample(range(2 * POINTS), POINTS // 3))
-    require(recall(connection, chance, points) >= 0.95, "new vectors are found at once")
+    assert recall(connection, chance, points) >= 0.95, "new vectors are found at once"
     check_points(cluster.nodes[0], chance, points)
 
     cluster.kill()
     cluster.start()
     check_points(cluster.nodes[0], chance, points)
     done = harness.run([binary, "cluster", "reshard", "--shards", "3", "--node", cluster.nodes[0].address], PATIENCE)
-    require(done.returncode == 0, done.stderr)
+    assert done.returncode == 0, done.stderr
     check_points(cluster.nodes[1], chance, points)
-    export_carries_documents(binary, cluster.nodes[0])
-    cluster.kill()
+    export_carries_documents(binary, cluster.nodes[0], start_node(), directory)
 
 
-def export_carries_documents(binary, source):
-    directory = harness.temporary_directory()
+def export_carries_documents(binary, source, target, directory):
     backup, file = os.path.join(directory, "backup"), os.path.join(directory, "dump.rdb")
-    target = Node(binary, directory).started()
     for words, said in ((["backup", backup, "--node", source.address], ""),
                         (["export", file, "--from", backup], "the index 'points' is not exported"),
                         (["import", file, "--node", target.address], "")):
         done = harness.run([binary, *words], PATIENCE)
-        require(done.returncode == 0 and said in done.stderr, f"{words[0]} says {done.stderr}")
+        assert done.returncode == 0 and said in done.stderr, f"{words[0]} says {done.stderr}"
     read = ("JSON.MGET", *(f"p:{number}" for number in range(2 * POINTS)), "$")
     require(target.connect(PATIENCE).ask(*read) == source.connect(PATIENCE).ask(*read), "the documents are the same")
-    target.kill()
 
 
-def large_index_is_reported(binary):
-    node = Node(binary, harness.temporary_directory(), flags=["--max-memory", "230mb"]).started()
+def test_an_index_that_does_not_fit_is_reported_and_returns(binary, start_node):
+    node = start_node("--max-memory", "230mb")
     connection = node.connect(PATIENCE)
     wait_until(lambda: connection.ask("FT.CREATE", "words", "SCHEMA", "text", "TEXT") == b"+OK\r\n", PATIENCE,
                "the index is created")
@@ -107,15 +101,14 @@ def large_index_is_reported(binary):
     wait_until(lambda: connection.ask("FT.SEARCH", "words", "w1x1").startswith(b"-OOM the index does not fit"),
                PATIENCE, "the search is refused")
     status = harness.run([binary, "cluster", "status", "--node", node.address])
-    require(status.returncode == 1 and "'words' does not fit" in status.stdout + status.stderr, status.stdout)
+    assert status.returncode == 1 and "'words' does not fit" in status.stdout + status.stderr, status.stdout
     connection.ask("DEL", *range(10, 1500))
     wait_until(lambda: connection.ask("FT.SEARCH", "words", "w1x1", "NOCONTENT") == b"*2\r\n:1\r\n$1\r\n1\r\n",
                PATIENCE, "the index returns when it fits")
-    node.kill()
 
 
-def costly_queries_end(binary):
-    node = Node(binary, harness.temporary_directory(), flags=["--max-memory", "230mb"]).started()
+def test_costly_queries_are_answered_or_name_a_limit(start_node):
+    node = start_node("--max-memory", "230mb")
     connection = node.connect(PATIENCE)
     schema = "text TEXT tag TAG number NUMERIC at VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2"
     wait_until(lambda: connection.ask("FT.CREATE", "all", "SCHEMA", *schema.split()) == b"+OK\r\n", PATIENCE,
@@ -129,17 +122,6 @@ def costly_queries_end(binary):
     for query in (*queries, "*=>[KNN 1000000 @at $q]"):
         reply = connection.ask("FT.SEARCH", "all", query, "NOCONTENT", "LIMIT", 0, 1_000_000, "PARAMS", 2, "q",
                                struct.pack("f", 0), "DIALECT", 2)
-        require(reply.startswith(b"*") or NAMES_A_LIMIT.search(reply), f"{query[:40]} gets {reply[:200]!r}")
-    require(found(connection, "all", "@tag:{%s}" % "|".join(f"tag{n}" for n in range(0, 150_000, 2)))[0] == 25_000,
-            "a long list of tags is answered")
-    node.kill()
-
-
-def test(binary, _):
-    indexes_follow_their_keys(binary)
-    large_index_is_reported(binary)
-    costly_queries_end(binary)
-
-
-if __name__ == "__main__":
-    harness.main(test, 300)
+        assert reply.startswith(b"*") or NAMES_A_LIMIT.search(reply), f"{query[:40]} gets {reply[:200]!r}"
+    assert found(connection, "all", "@tag:{%s}" % "|".join(f"tag{n}" for n in range(0, 150_000, 2)))[0] == 25_000, (
+        "a long list of tags is answered")

@@ -1,9 +1,6 @@
-#!/usr/bin/python3
 """Tests the port of --sentinel, and clients of Sentinel that check roles, before and after the master is killed.
 
-    tests/real/sentinel.py build/release/mneme [--clients]
-
---clients adds Predis, redis-rb and ioredis, with and without that port.
+The nightly test adds Predis, redis-rb and ioredis, with and without that port.
 """
 
 import os
@@ -11,8 +8,10 @@ import shutil
 import subprocess
 from pathlib import Path
 
+import pytest
+
 import harness
-from harness import Cluster, Connection, Node, bulk, require, wait_until
+from harness import Cluster, Connection, Node, bulk, wait_until
 
 USAGE = 2
 NODE_MODULES = Path(__file__).resolve().parents[2] / "build/apps/node_modules"
@@ -44,7 +43,7 @@ def run_program(words, **variables):
 def require_clients_work(clients, ports, value):
     for program, flag, loading, source in clients:
         done = run_program([program, flag, loading + source], PORTS=" ".join(map(str, ports)), VALUE=program + value)
-        require(done.stdout == program + value, f"the client in {program} fails: {done.stdout} {done.stderr}")
+        assert done.stdout == program + value, f"the client in {program} fails: {done.stdout} {done.stderr}"
 
 
 def ask(port, *words):
@@ -71,14 +70,14 @@ def wait_for_roles(cluster):
 
 
 def require_only_sentinel(port, other_ports):
-    require(ask(port, "ROLE") == b"*2\r\n$8\r\nsentinel\r\n*1\r\n$8\r\nmymaster\r\n", "ROLE says sentinel")
-    require(b"mode\r\n$8\r\nsentinel" in ask(port, "HELLO", 3), "HELLO says sentinel")
-    require(b"redis_mode:sentinel" in ask(port, "INFO", "server"), "INFO says sentinel")
-    require(b"master0:name=mymaster,status=ok" in ask(port, "INFO"), "INFO names the master")
-    require(bulk(ask(port, "INFO", "replication")) == b"", "a Sentinel is neither master nor replica")
+    assert ask(port, "ROLE") == b"*2\r\n$8\r\nsentinel\r\n*1\r\n$8\r\nmymaster\r\n", "ROLE says sentinel"
+    assert b"mode\r\n$8\r\nsentinel" in ask(port, "HELLO", 3), "HELLO says sentinel"
+    assert b"redis_mode:sentinel" in ask(port, "INFO", "server"), "INFO says sentinel"
+    assert b"master0:name=mymaster,status=ok" in ask(port, "INFO"), "INFO names the master"
+    assert bulk(ask(port, "INFO", "replication")) == b"", "a Sentinel is neither master nor replica"
     for command in ["GET", "key"], ["FLUSHALL"], ["MULTI"], ["CLUSTER", "SLOTS"], ["EVAL", "return 1", 0]:
-        require(ask(port, *command).startswith(b"-ERR unknown command"), f"the Sentinel refuses {command}")
-    require(b"subscribe" in ask(port, "SUBSCRIBE", "+switch-master"), "the Sentinel takes subscribers")
+        assert ask(port, *command).startswith(b"-ERR unknown command"), f"the Sentinel refuses {command}"
+    assert b"subscribe" in ask(port, "SUBSCRIBE", "+switch-master"), "the Sentinel takes subscribers"
     for other in other_ports:
         wait_until(lambda: b"\r\n%d\r\n" % other in ask(port, "SENTINEL", "SENTINELS", "mymaster"), 30,
                    "the Sentinel lists the Sentinel ports of the other nodes")
@@ -88,7 +87,7 @@ def failover(binary, clients, has_own_ports):
     cluster = Cluster(binary, flags=["--election-timeout", "3s"])
     ports = [node.port for node in cluster.nodes]
     if has_own_ports:
-        ports = [port for port in harness.free_ports(6) if port not in ports][:3]
+        ports = harness.free_ports(3)
         for node, port in zip(cluster.nodes, ports):
             node.command += ["--sentinel", f"127.0.0.1:{port}"]
     cluster.start()
@@ -98,34 +97,39 @@ def failover(binary, clients, has_own_ports):
         master = wait_for_roles(cluster)
         for node in filter(Node.alive, cluster.nodes):
             role = "slave" if has_own_ports and node is not master else "master"
-            require(node.info("replication")["role"] == role, f"INFO of node {node.id} says {role}")
+            assert node.info("replication")["role"] == role, f"INFO of node {node.id} says {role}"
         require_clients_work(clients, ports, value)
         master.kill()
 
 
-def guards(binary):
-    port, sentinel = harness.free_ports(2)
-    for address, complaint in (f"127.0.0.1:{port}", "a port of its own"), (f"0.0.0.0:{sentinel}", "without a password"):
-        node = Node(binary, harness.temporary_directory(), port=port, flags=["--sentinel", address])
-        node.start()
-        require(node.process.wait(30) == USAGE and complaint in node.output(), f"{address}: {node.output()}")
-    flags = ["--sentinel", f"127.0.0.1:{sentinel}", "--requirepass", "secret"]
-    Node(binary, harness.temporary_directory(), port=port, flags=flags).start()
-    wait_until(lambda: harness.listens(sentinel), 30, "the Sentinel listens")
-    require(ask(sentinel, "SENTINEL", "MASTERS").startswith(b"-NOAUTH"), "the Sentinel needs the password")
-    wait_until(lambda: ask(sentinel, "AUTH", "secret") == b"+OK\r\n", 30, "the Sentinel takes the password")
+def test_the_sentinel_port_and_the_roles_follow_a_failover(binary):
+    failover(binary, [], has_own_ports=True)
 
 
-def test(binary, arguments):
-    if arguments != ["--clients"]:
-        guards(binary)
-        return failover(binary, [], has_own_ports=True)
-    for client in PREDIS, REDIS_RB, IOREDIS:
+@pytest.mark.nightly
+@pytest.mark.parametrize("clients, has_own_ports", [([PREDIS, REDIS_RB], False), ([PREDIS, REDIS_RB, IOREDIS], True)],
+                         ids=["data-ports", "own-ports"])
+def test_clients_that_check_roles_follow_a_failover(binary, clients, has_own_ports):
+    for client in clients:
         if not shutil.which(client[0]) or run_program(client[:3]).returncode != 0:
-            return f"the client in {client[0]} is missing (apt install php-cli php-predis; script/bootstrap apps)"
-    failover(binary, [PREDIS, REDIS_RB], has_own_ports=False)
-    return failover(binary, [PREDIS, REDIS_RB, IOREDIS], has_own_ports=True)
+            pytest.skip(f"the client in {client[0]} is missing (apt install php-cli php-predis; script/bootstrap apps)")
+    failover(binary, clients, has_own_ports)
 
 
-if __name__ == "__main__":
-    harness.main(test, 180)
+@pytest.mark.parametrize("address, complaint",
+                         [("127.0.0.1:{data}", "a port of its own"), ("0.0.0.0:{other}", "without a password")],
+                         ids=["data-port", "public"])
+def test_a_node_refuses_an_unsuitable_sentinel_address(binary, directory, address, complaint):
+    data, other = harness.free_ports(2)
+    node = Node(binary, directory, port=data, flags=["--sentinel", address.format(data=data, other=other)])
+    node.start()
+    assert node.process.wait(30) == USAGE
+    assert complaint in node.output()
+
+
+def test_the_sentinel_port_needs_the_password(binary, directory):
+    [sentinel] = harness.free_ports(1)
+    Node(binary, directory, flags=["--sentinel", f"127.0.0.1:{sentinel}", "--requirepass", "secret"]).start()
+    wait_until(lambda: harness.listens(sentinel), 30, "the Sentinel listens")
+    assert ask(sentinel, "SENTINEL", "MASTERS").startswith(b"-NOAUTH"), "the Sentinel needs the password"
+    wait_until(lambda: ask(sentinel, "AUTH", "secret") == b"+OK\r\n", 30, "the Sentinel takes the password")

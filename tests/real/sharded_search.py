@@ -1,15 +1,15 @@
 """Tests that shards change neither the hits of a search nor its limits, that it sees a transaction whole or not at all,
 and that long searches keep no short one waiting.
-
-usage: sharded_search.py MNEME
 """
 
 import concurrent.futures
 import random
 import struct
 
+import pytest
+
 import harness
-from harness import Cluster, bulk, require, wait_until
+from harness import Cluster, ErrorReply, wait_until
 from support.costly_commands import NAMES_A_LIMIT
 
 PATIENCE = 120
@@ -20,13 +20,23 @@ def started(binary, shards, count=1):
     return Cluster(binary, count=count, shards=shards, flags=["--max-memory", "230mb"]).start()
 
 
-def search(connection, *words):
-    """Returns the raw reply and its elements, once the index is built."""
+def raw_search(connection, *words):
+    """Returns the raw reply, once the index is built."""
     def answer():
-        connection.send(harness.request("FT.SEARCH", *words))
-        reply = connection.reply()
-        return not reply[0].startswith(b"-TRYAGAIN the index is being built") and reply
+        reply = connection.ask("FT.SEARCH", *words)
+        return not reply.startswith(b"-TRYAGAIN the index is being built") and reply
     return wait_until(answer, PATIENCE, "the index is built")
+
+
+def search(connection, *words):
+    """Returns the decoded hits without their total, once the index is built."""
+    def answer():
+        reply = connection.attempt("FT.SEARCH", *words)
+        is_building = isinstance(reply, ErrorReply) and reply.text.startswith("TRYAGAIN the index is being built")
+        return not is_building and reply
+    reply = wait_until(answer, PATIENCE, "the index is built")
+    assert isinstance(reply, list), f"the search gets {reply}"
+    return reply[1:]
 
 
 def drawn_search(chance):
@@ -42,7 +52,7 @@ def drawn_search(chance):
     return query, *options, *chance.choice([[], ["NOCONTENT"], ["WITHSCORES"], ["WITHSCORES", "RETURN", 1, "n"]])
 
 
-def layouts_agree(binary):
+def test_one_shard_and_six_give_the_same_hits(binary):
     clusters = [started(binary, shards) for shards in (1, 6)]
     connections = [cluster.nodes[0].connect(PATIENCE) for cluster in clusters]
     chance = random.Random(1)
@@ -54,13 +64,12 @@ def layouts_agree(binary):
         connection.ask_all([*writes, ("FT.CREATE", "i", "SCHEMA", *schema.split())])
     for _ in range(300):
         words = drawn_search(chance)
-        one, six = (search(connection, "i", *words)[0] for connection in connections)
-        require(one.startswith(b"*") and one == six, f"{words}: one shard gives {one[:300]}, six give {six[:300]}")
-    for cluster in clusters:
-        cluster.kill()
+        one, six = (raw_search(connection, "i", *words) for connection in connections)
+        assert one.startswith(b"*") and one == six, f"{words}: one shard gives {one[:300]}, six give {six[:300]}"
 
 
-def shortest_texts_come_first(binary, shards):
+@pytest.mark.parametrize("shards", [1, 4], ids="shards={}".format)
+def test_the_shortest_texts_come_first(binary, shards):
     """With this many keys, a node finds a page without giving each match a score."""
     cluster = started(binary, shards)
     connection = cluster.nodes[0].connect(PATIENCE)
@@ -75,22 +84,20 @@ def shortest_texts_come_first(binary, shards):
         ranked = sorted((key for key in stored if stored[key][1] in tags), key=lambda key: (stored[key][0], key))
         for offset in (0, 5, *chance.sample(range(len(ranked)), 10), len(ranked) - 3):
             count = chance.choice([1, 10, 700])
-            _, parts = search(connection, "i", query, "NOCONTENT", "LIMIT", offset, count)
-            keys = [bulk(key).decode() for key, _ in parts[1:]]
-            require(keys == ranked[offset:offset + count], f"{shards} shards, {query} from {offset}: {keys[:10]}")
-    cluster.kill()
+            keys = [key.decode() for key in search(connection, "i", query, "NOCONTENT", "LIMIT", offset, count)]
+            assert keys == ranked[offset:offset + count], f"{shards} shards, {query} from {offset}: {keys[:10]}"
 
 
-def copies_for_all_shards_are_counted(binary):
+def test_the_copies_of_a_request_for_all_shards_are_counted(binary):
     cluster = started(binary, shards=16)
     connection = cluster.nodes[0].connect(PATIENCE)
     reply = connection.ask("KEYS", "k" * 8_000_000)
-    require(reply.startswith(b"-OOM"), f"a pattern of 8 MB for 16 shards gets {reply[:200]}")
-    require(connection.ask("KEYS", "k" * 100_000) == b"*0\r\n", "a shorter pattern is answered")
-    cluster.kill()
+    assert reply.startswith(b"-OOM"), f"a pattern of 8 MB for 16 shards gets {reply[:200]}"
+    assert connection.ask("KEYS", "k" * 100_000) == b"*0\r\n", "a shorter pattern is answered"
 
 
-def deep_pages(binary, shards):
+@pytest.mark.parametrize("shards", [1, 4], ids="shards={}".format)
+def test_a_deep_page_of_large_documents_is_answered(binary, shards):
     cluster = started(binary, shards)
     connection = cluster.nodes[0].connect(PATIENCE)
     for key in range(2000):
@@ -98,14 +105,12 @@ def deep_pages(binary, shards):
         connection.ask("HSET", f"k{key}", "n", key, "body", "x" * 60_000, "title", f"{key:04}" + "y" * 40_000)
     connection.ask("FT.CREATE", "i", "SCHEMA", "n", "NUMERIC", "title", "TAG", "NOINDEX")
     for order in ("n", "title"):
-        raw, parts = search(connection, "i", "*", "SORTBY", order, "LIMIT", 1990, 10)
-        require(parts, f"{shards} shards, by {order}: {raw[:200]}")
-        keys = [bulk(key).decode() for key, _ in parts[1::2]]
-        require(keys == [f"k{key}" for key in range(1990, 2000)] and len(raw) > 1_000_000, f"by {order}: {keys}")
-    cluster.kill()
+        hits = search(connection, "i", "*", "SORTBY", order, "LIMIT", 1990, 10)
+        keys, size = hits[::2], sum(len(word) for fields in hits[1::2] for word in fields)
+        assert keys == [b"k%d" % key for key in range(1990, 2000)] and size > 1_000_000, f"by {order}"
 
 
-def transactions_are_whole(binary):
+def test_a_search_sees_a_transaction_whole_or_not_at_all(binary):
     cluster = started(binary, shards=6, count=3)
     connection = cluster.nodes[0].connect(PATIENCE)
     connection.ask("FT.CREATE", "i", "SCHEMA", "n", "NUMERIC", "text", "TEXT")
@@ -124,7 +129,7 @@ def transactions_are_whole(binary):
         return moves
 
     def commits():
-        return sum(harness.as_json(bulk(node.connect(PATIENCE).ask("MNEME.STATUS")))["loans"]["commits"]
+        return sum(harness.as_json(node.connect(PATIENCE).call("MNEME.STATUS"))["loans"]["commits"]
                    for node in cluster.nodes)
 
     with concurrent.futures.ThreadPoolExecutor() as pool:
@@ -132,47 +137,30 @@ def transactions_are_whole(binary):
         try:
             searches = 0
             while searches < 200 or commits() < 500:
-                raw, parts = search(connection, "i", "w" if searches % 2 else "*", "RETURN", 1, "n", "LIMIT", 0, 100)
-                require(parts, f"the search gets {raw}")
-                amounts = [int(bulk(fields[1][0])) for _, fields in parts[2::2]]
-                require(len(amounts) == 24 and sum(amounts) == 0, f"a search sees the amounts {amounts}")
+                hits = search(connection, "i", "w" if searches % 2 else "*", "RETURN", 1, "n", "LIMIT", 0, 100)
+                amounts = [int(fields[1]) for fields in hits[1::2]]
+                assert len(amounts) == 24 and sum(amounts) == 0, f"a search sees the amounts {amounts}"
                 searches += 1
         finally:
             is_over = True
-    require(all(one.result() > 0 for one in moving), "all movers were served")
-    cluster.kill()
+    assert all(one.result() > 0 for one in moving), "all movers were served"
 
 
-def long_searches_let_short_ones_pass(binary):
+def test_long_searches_let_short_ones_pass(binary):
     cluster = started(binary, shards=4)
     node = cluster.nodes[0]
     connection = node.connect(PATIENCE)
     connection.ask("FT.CREATE", "i", "SCHEMA", "text", "TEXT")
     for first in range(0, 20_000, 1000):
         connection.ask_all([("HSET", key, "text", f"same word{key}") for key in range(first, first + 1000)])
-    search(connection, "i", "*")
+    raw_search(connection, "i", "*")
     greedy = [node.connect(PATIENCE) for _ in range(30)]
     for number, one in enumerate(greedy):
         parts = ["wo*"] * 5000 if number % 2 else [f"(wo* -word{key})" for key in range(5000)]
         one.send(harness.request("FT.SEARCH", "i", "|".join(parts), "NOCONTENT", "DIALECT", 2))
     for _ in range(20):
-        require(search(connection, "i", "word7", "NOCONTENT")[0] == b"*2\r\n:1\r\n$1\r\n7\r\n", "a short search")
-        require(connection.ask("SCAN", 0).startswith(b"*2"), "SCAN is served")
+        assert raw_search(connection, "i", "word7", "NOCONTENT") == b"*2\r\n:1\r\n$1\r\n7\r\n", "a short search"
+        assert connection.ask("SCAN", 0).startswith(b"*2"), "SCAN is served"
     for one in greedy:
         reply = one.reply()[0]
-        require(reply.startswith(b"*") or NAMES_A_LIMIT.search(reply), f"a long search gets {reply[:200]}")
-    cluster.kill()
-
-
-def test(binary, _):
-    layouts_agree(binary)
-    for shards in (1, 4):
-        shortest_texts_come_first(binary, shards)
-        deep_pages(binary, shards)
-    copies_for_all_shards_are_counted(binary)
-    transactions_are_whole(binary)
-    long_searches_let_short_ones_pass(binary)
-
-
-if __name__ == "__main__":
-    harness.main(test, 300)
+        assert reply.startswith(b"*") or NAMES_A_LIMIT.search(reply), f"a long search gets {reply[:200]}"

@@ -1,13 +1,10 @@
-"""Tests what clients see of units: the counts of their lookups, the time in scripts, and a pipeline of slow ones.
-
-usage: transactions_and_scripts.py MNEME
-"""
+"""Tests the counts of lookups, the time in scripts, and a pipeline of slow scripts, as clients see them."""
 import re
-import shutil
-import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
 
 import harness
-from harness import require
 
 DATA = ["FLUSHALL", "MSET v 1 empty  w1 5 w2 4", "HSET h f 1", "RPUSH l 1 2 3", "SADD s 1 2", "ZADD z 1 1", "PFADD p 1",
         "XADD x 1-1 f v"]
@@ -37,45 +34,40 @@ def lookups_of(connection, command):
     return re.findall(rb"keyspace_(?:hits|misses):(\d+)", replies[-1])
 
 
-def lookups_count_as_in_redis(binary):
-    redis = harness.Connection(harness.start_redis(harness.temporary_directory())[1])
-    node = harness.Node(binary, harness.temporary_directory(), flags=["--shards", "1"]).started().connect(20)
+def test_hits_and_misses_count_as_in_redis(start_redis, start_node):
+    redis, node = start_redis(), start_node("--shards", "1").connect()
     differences = []
     for own, probes in PROBES.items():
         for command in (probe.replace("@", key) for probe in probes for key in (own, "v" if own == "h" else "h", "no")):
             if (expected := lookups_of(redis, command)) != (counted := lookups_of(node, command)):
                 differences.append(f"{command}: {counted}, but {expected} in Redis")
-    require(not differences, "hits and misses differ:\n" + "\n".join(differences))
+    assert not differences, "hits and misses differ:\n" + "\n".join(differences)
 
 
-def a_limiter_admits_its_limit(cluster):
+@pytest.fixture(scope="module")
+def cluster(start_cluster):
+    return start_cluster("--request-timeout", "60s")
+
+
+def wait_for_agreement(cluster):
+    harness.wait_until(lambda: harness.replicas_agree(cluster.nodes), 60, "the replicas agree")
+
+
+def test_a_limiter_that_uses_time_admits_its_limit(cluster):
     replies = cluster.nodes[0].connect(20).ask_all([("EVAL", LIMITER, 1, "requests")] * 2000)
     admitted = replies.count(b":1\r\n")
-    require(admitted == 100, f"the limiter has admitted {admitted} requests")
+    assert admitted == 100, f"the limiter has admitted {admitted} requests"
+    wait_for_agreement(cluster)
 
 
-def others_come_between_slow_units(cluster):
+def test_others_are_served_between_the_slow_scripts_of_a_pipeline(cluster):
     follower = next(node for node in cluster.nodes if node is not cluster.leader())
-    replies = []
-    pipeline = threading.Thread(
-        target=lambda: replies.extend(follower.connect(100).ask_all([("EVAL", SLOW, 1, "count")] * 12)))
-    pipeline.start()
     other, seen = follower.connect(100), set()
-    while pipeline.is_alive():
-        seen.add(other.ask("INCRBY", "count", 0))
-    require(replies == [b":%d\r\n" % n for n in range(1, 13)], f"the pipeline's replies are {replies}")
-    require(seen & set(replies[:-1]), f"another client has seen only {seen}")
-
-
-def test(binary, _):
-    cluster = harness.Cluster(binary, flags=["--request-timeout", "60s"]).start()
-    a_limiter_admits_its_limit(cluster)
-    others_come_between_slow_units(cluster)
-    harness.wait_until(lambda: harness.replicas_agree(cluster.nodes), 60, "the replicas agree")
-    if not shutil.which("redis-server"):
-        return "redis-server not found"
-    return lookups_count_as_in_redis(binary)
-
-
-if __name__ == "__main__":
-    harness.main(test, 200)
+    with ThreadPoolExecutor(1) as pool:
+        pipeline = pool.submit(follower.connect(100).ask_all, [("EVAL", SLOW, 1, "count")] * 12)
+        while not pipeline.done():
+            seen.add(other.ask("INCRBY", "count", 0))
+    replies = pipeline.result()
+    assert replies == [b":%d\r\n" % n for n in range(1, 13)], f"the pipeline's replies are {replies}"
+    assert seen & set(replies[:-1]), f"another client has seen only {seen}"
+    wait_for_agreement(cluster)
