@@ -207,6 +207,32 @@ def limit_open_files():
     resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
+@pytest.fixture
+def disk_image():
+    """disk_image("ext4", size) returns a directory with a new file system, which is kept in an image file.
+
+    Only root may mount an image, so the test needs the marker `namespace(all_users=True)`.
+    """
+    mounted = []
+
+    def mount(kind, size):
+        assert namespace.is_inside(), "this would change the host: use the marker `namespace`"
+        folder = harness.temporary_directory()
+        image, path = f"{folder}/image", f"{folder}/disk"
+        os.mkdir(path)
+        with open(image, "wb") as file:
+            file.truncate(size)
+        subprocess.run([f"mkfs.{kind}", "-q", image], check=True, stdout=subprocess.DEVNULL)
+        if (done := harness.run(["mount", "-o", "loop", image, path])).returncode != 0:
+            pytest.skip(f"this machine cannot mount an image of {kind}: {done.stderr.strip()}")
+        mounted.append(path)
+        return path
+
+    yield mount
+    for path in mounted:
+        subprocess.run(["umount", "--lazy", path], check=True)
+
+
 # --- Clean-up and logs
 
 @pytest.fixture(autouse=True)
