@@ -1,18 +1,13 @@
-#!/usr/bin/env python3
-"""Tests that `mneme cluster init` succeeds only when all nodes run and all shards have their replicas.
-
-usage: cluster_init.py MNEME
-"""
+"""Tests that `mneme cluster init` succeeds only when all nodes run and all shards have their replicas."""
 import json
 
 import harness
-from harness import Cluster, Node, require, wait_until
+from harness import Node, wait_until
+from support.exit_codes import UNAVAILABLE
 
-UNAVAILABLE = 69
 
-
-def test(binary, _arguments):
-    cluster = Cluster(binary, flags=["--election-timeout", "300", "--heartbeat", "50"]).start()
+def test_init_names_each_missing_node_and_replica(binary, start_cluster):
+    cluster = start_cluster("--election-timeout", "300", "--heartbeat", "50")
     first, _, third = cluster.nodes
 
     def tool(*words):
@@ -20,11 +15,11 @@ def test(binary, _arguments):
 
     def is_complete(nodes):
         done = tool("init", "--wait", "90s", "--json")
-        require(done.returncode == 0 and json.loads(done.stdout)["nodes"] == nodes, f"the cluster is ready: {done}")
+        assert done.returncode == 0 and json.loads(done.stdout)["nodes"] == nodes, f"the cluster is ready: {done}"
 
     def lacks(what):
         done = tool("init", "--wait", "300ms")
-        require(done.returncode == UNAVAILABLE and what in done.stderr and not done.stdout, f"{what}: {done}")
+        assert done.returncode == UNAVAILABLE and what in done.stderr and not done.stdout, f"{what}: {done}"
 
     def change(*words):
         wait_until(lambda: tool(*words).returncode == 0, 60, f"the cluster accepts {words}", 0.1)
@@ -50,7 +45,3 @@ def test(binary, _arguments):
     is_complete(4)
     spare.kill()
     lacks("n4 does not answer")  # although it has no replica
-
-
-if __name__ == "__main__":
-    harness.main(test, 120)

@@ -1,77 +1,67 @@
-#!/usr/bin/python3
-"""Tests `mneme cluster recover`: one survivor of three becomes a cluster, which then grows to three copies again.
-
-    tests/real/cluster_recover.py build/release/mneme
-"""
+"""Tests `mneme cluster recover`: one survivor of three becomes a cluster, which then grows to three copies again."""
 
 import json
-import os
-import sys
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import harness
-from harness import Connection, Node, bulk, require, wait_until
+from harness import Connection, Node, wait_until
 from support.cluster_operator import Operator, empty_node, serves_with
-from support.exit_codes import CONFIGURATION, UNAVAILABLE
+from support.exit_codes import CONFIGURATION, UNAVAILABLE, USAGE
 
-USAGE = 2
 KEYS = [f"key {number}".encode() for number in range(500)]
 
 
 def recover(binary, *words, code=0):
     done = harness.run([binary, "cluster", "recover", *words])
     print(done.stdout + done.stderr, end="", flush=True)
-    require(done.returncode == code, f"recover {words}: exit code {done.returncode} instead of {code}")
+    assert done.returncode == code, f"recover {words}: exit code {done.returncode} instead of {code}"
     return done.stderr if code else done.stdout
 
 
 def has_all_keys(node):
-    return [bulk(reply) for reply in Connection(node.port).ask_all([("GET", key) for key in KEYS])] == KEYS
+    return node.connect().pipeline([("GET", key) for key in KEYS]) == KEYS
 
 
 def has_learners(operator):
     return any(replica["role"] != "voter" for shard in operator.status()["shards"] for replica in shard["replicas"])
 
 
-def one_survivor_of_three(binary):
-    directory = harness.temporary_directory()
-    cluster = harness.Cluster(binary, directory, shards=2, balance=True).start()
+def test_one_survivor_of_three_grows_to_three_replicas_again(binary, directory, start_cluster):
+    cluster = start_cluster(directory=directory, shards=2, balance=True)
     survivor, second, third = cluster.nodes
     third.kill()  # so the survivor takes part in every commit
     wait_until(lambda: set(Connection(survivor.port).ask_all([("SET", key, key, "EX", 1000) for key in KEYS]))
                == {b"+OK\r\n"}, 30, "all keys are written")
     # The pipeline is a commit over both shards. One counts its keys only after the UNLOCK, for which reads wait.
-    require(has_all_keys(survivor), "all keys can be read")
+    assert has_all_keys(survivor), "all keys can be read"
     second.kill()
     operator = Operator(binary, survivor.port)
     wait_until(lambda: "mneme cluster recover" in str(operator.status()["wrong"]), 30, "status names the command")
     for flags in ([], ["--dry-run"]):
-        require("stop the node" in recover(binary, survivor.data, *flags, code=UNAVAILABLE), "the node must be stopped")
+        assert "stop the node" in recover(binary, survivor.data, *flags, code=UNAVAILABLE), "the node must be stopped"
     survivor.kill()
-    require("both of node 1" in recover(binary, survivor.data, survivor.data, code=USAGE), "a node counts once")
-    require("no directory" in recover(binary, directory + "/typo", code=USAGE), "the directory must exist")
+    assert "both of node 1" in recover(binary, survivor.data, survivor.data, code=USAGE), "a node counts once"
+    assert "no directory" in recover(binary, directory + "/typo", code=USAGE), "the directory must exist"
     preview = json.loads(recover(binary, survivor.data, "--dry-run", "--json"))
-    require([shard["state"] for shard in preview["shards"]] == ["may_lack_writes"] * 2, "writes may be missing")
-    require(sum(shard["keys"] for shard in preview["shards"]) == len(KEYS), "the dry run counts all keys")
-    require("add 2 empty nodes" in recover(binary, survivor.data), "the report says how to go on")
+    assert [shard["state"] for shard in preview["shards"]] == ["may_lack_writes"] * 2, "writes may be missing"
+    assert sum(shard["keys"] for shard in preview["shards"]) == len(KEYS), "the dry run counts all keys"
+    assert "add 2 empty nodes" in recover(binary, survivor.data), "the report says how to go on"
     harness.require_intact(binary, survivor.data)
 
-    require(has_all_keys(survivor.started()), "the survivor has all keys")
-    require(700 < int(Connection(survivor.port).ask("TTL", KEYS[0])[1:]) <= 1000, "keys keep their time to live")
-    require("each shard has only 1 of 3 replicas" in str(operator.status()["wrong"]), "single replicas are a problem")
+    assert has_all_keys(survivor.started()), "the survivor has all keys"
+    assert 700 < survivor.connect().call("TTL", KEYS[0]) <= 1000, "keys keep their time to live"
+    assert "each shard has only 1 of 3 replicas" in str(operator.status()["wrong"]), "single replicas are a problem"
     second.start()
-    require(second.process.wait(30) == CONFIGURATION and "was removed" in second.output(), second.output())
+    assert second.process.wait(30) == CONFIGURATION and "was removed" in second.output(), second.output()
     new = [empty_node(binary, directory, old.id + 2, old.port, survivor) for old in (second, third)]
     wait_until(lambda: serves_with(operator, [1, 4, 5]) and not has_learners(operator), 60, "each node has every shard")
-    require("since the recovery" not in str(operator.status()["wrong"]), "three replicas are no problem")
+    assert "since the recovery" not in str(operator.status()["wrong"]), "three replicas are no problem"
     survivor.kill()
     new[0].wait_ready()
-    require(has_all_keys(new[0]), "the new nodes have all keys")
+    assert has_all_keys(new[0]), "the new nodes have all keys"
 
 
-def shard_without_survivor(binary):
-    directory = harness.temporary_directory()
-    cluster = harness.Cluster(binary, directory, count=2, shards=3, flags=["--copies", "1"]).start()
+def test_a_shard_without_a_survivor_waits_until_its_loss_is_accepted(binary, directory, start_cluster):
+    cluster = start_cluster("--copies", "1", directory=directory, count=2, shards=3)
     cluster.kill()
     survivor = Node(binary, directory)  # on another port, and without --cluster
     shards = json.loads(recover(binary, survivor.data, "--json"))["shards"]
@@ -82,15 +72,6 @@ def shard_without_survivor(binary):
                "status names the flag")
     print(operator.run("status").stdout, flush=True)
     survivor.kill()
-    require("starts empty" in recover(binary, "--accept-loss", ",".join(lost), survivor.data), "the loss is accepted")
+    assert "starts empty" in recover(binary, "--accept-loss", ",".join(lost), survivor.data), "the loss is accepted"
     survivor.started()
-    require("1 node, 3 shards, 1 replica of" in operator.run("init").stdout, "all shards are ready")
-
-
-def test(binary, arguments):
-    one_survivor_of_three(binary)
-    shard_without_survivor(binary)
-
-
-if __name__ == "__main__":
-    harness.main(test, 200)
+    assert "1 node, 3 shards, 1 replica of" in operator.run("init").stdout, "all shards are ready"

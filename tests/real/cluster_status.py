@@ -1,8 +1,5 @@
-#!/usr/bin/env python3
 """Tests that `mneme cluster status` tells a transfer of leadership from a shard without a leader, and that it
 works through a single node.
-
-usage: cluster_status.py MNEME
 
 A real transfer takes milliseconds, so a proxy in front of a node hides the leaders in some replies.
 """
@@ -14,8 +11,10 @@ import socket
 import socketserver
 import threading
 
+import pytest
+
 import harness
-from harness import Connection, Node, require
+from harness import Connection, Node
 from support.admin import add_admin_ports, overview
 
 
@@ -52,9 +51,9 @@ def status_with_hidden_leaders(binary, node, times):
     return status_through(binary, Proxy)
 
 
-def only_one_node_is_reachable(binary):
+def test_one_reachable_node_tells_about_the_others(binary, start_cluster):
     """The tool's copy of the shard map has a closed port for each node, as if it ran behind a port-forward."""
-    cluster = harness.Cluster(binary, shards=3).start()
+    cluster = start_cluster(shards=3)
     first, _, third = cluster.nodes
 
     class Forward(socketserver.StreamRequestHandler):
@@ -75,15 +74,14 @@ def only_one_node_is_reachable(binary):
         harness.wait_until(lambda: (now := status())[0] == 0 and not now[1]["wrong"], 30,
                            "a healthy cluster has no problem")
         shown = status()[1]
-        require([node.get("relayed") for node in shown["nodes"]] == [None, True, True]
-                and "n2 is shown as n1 sees it" in str(shown["warnings"]), f"status says where it has looked: {shown}")
+        assert ([node.get("relayed") for node in shown["nodes"]] == [None, True, True]
+                and "n2 is shown as n1 sees it" in str(shown["warnings"])), f"status says where it has looked: {shown}"
         third.kill()
         harness.wait_until(lambda: [node["answers"] for node in status()[1]["nodes"]] == [True, True, False], 30,
                            "a dead node is still reported")
 
 
-def a_grown_node_still_has_one_replica(binary):
-    directory = harness.temporary_directory()
+def test_a_grown_node_is_advised_to_raise_its_replication_factor(binary, directory):
     first = Node(binary, directory, flags=["--copies", "1"])
     address = f"127.0.0.1:{first.port}"
     add_admin_ports([first])
@@ -92,7 +90,7 @@ def a_grown_node_still_has_one_replica(binary):
     def cluster(*words):
         return " ".join(harness.run([binary, "cluster", *words, "--node", address]).stdout.split())
 
-    require("copies" not in cluster("status"), "a single node gets no advice")
+    assert "copies" not in cluster("status"), "a single node gets no advice"
     for advice in "data; add a node, and run `mneme cluster copies 3`", "data; run `mneme cluster copies 3`":
         nodes.append(Node(binary, directory, len(nodes) + 1, join=address).started())
         harness.wait_until(lambda: advice in cluster("status"), 60, f"status says: {advice}")
@@ -100,20 +98,20 @@ def a_grown_node_still_has_one_replica(binary):
     cluster("copies", "3")
     harness.wait_until(lambda: "3 replicas of each" in (text := cluster("status")) and "copies" not in text, 60,
                        "the advice ends")
-    for node in nodes:
-        node.kill()
 
 
-def test(binary, arguments):
-    a_grown_node_still_has_one_replica(binary)
-    only_one_node_is_reachable(binary)
-    node = Node(binary, harness.temporary_directory()).started()
-    require(harness.run([binary, "cluster", "init", "--node", f"127.0.0.1:{node.port}"]).returncode == 0, "it serves")
+@pytest.fixture(scope="module")
+def node(binary, start_node):
+    node = start_node()
+    assert harness.run([binary, "cluster", "init", "--node", node.address]).returncode == 0, "the node serves"
+    return node
+
+
+def test_a_transfer_of_leadership_is_no_problem(binary, node):
     done = status_with_hidden_leaders(binary, node, 1)
-    require(done.returncode == 0 and "no leader" not in done.stdout, f"a transfer is no problem: {done}")
+    assert done.returncode == 0 and "no leader" not in done.stdout, str(done)
+
+
+def test_a_missing_leader_is_reported(binary, node):
     done = status_with_hidden_leaders(binary, node, 1000)
-    require(done.returncode == 69 and "no leader" in done.stdout, f"a missing leader is reported: {done}")
-
-
-if __name__ == "__main__":
-    harness.main(test, 150)
+    assert done.returncode == 69 and "no leader" in done.stdout, str(done)

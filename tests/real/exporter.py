@@ -1,15 +1,14 @@
-#!/usr/bin/env python3
 """Scrapes a node and a redis-server with prometheus-redis-exporter, after the same commands, and compares the results.
-
-usage: exporter.py MNEME
 """
 
 import http.client
 import re
 import shutil
 
+import pytest
+
 import harness
-from harness import Connection, Node, require
+from harness import Connection
 
 EXPORTER = "prometheus-redis-exporter"
 LEAST_METRICS = 70
@@ -44,21 +43,15 @@ def scrape(port, directory):
     return set(re.findall(r"# TYPE redis_(\S+)", text)), values
 
 
-def test(binary, arguments):
-    if not shutil.which(EXPORTER):
-        return f"{EXPORTER} is not installed"
-    directory = harness.temporary_directory()
-    node = Node(binary, directory).started()
+@pytest.mark.skipif(not shutil.which(EXPORTER), reason=f"{EXPORTER} is not installed")
+def test_the_exporter_reads_a_node_as_it_reads_redis(directory, start_node, start_redis):
+    node = start_node()
     names, values = scrape(node.port, directory)
-    redis_names, redis_values = scrape(harness.start_redis(directory)[1], directory)
+    redis_names, redis_values = scrape(start_redis().port, directory)
     print(f"  {len(names)} metrics, and {len(redis_names)} from Redis", flush=True)
-    require(len(names) >= LEAST_METRICS, f"there are at least {LEAST_METRICS} metrics")
+    assert len(names) >= LEAST_METRICS, f"there are at least {LEAST_METRICS} metrics"
     for series in EQUAL:
-        require(values.get(series) == redis_values[series], f"{series} is as in Redis, not {values.get(series)}")
+        assert values.get(series) == redis_values[series], f"{series} is as in Redis, not {values.get(series)}"
     for series in POSITIVE:
-        require(values.get(series, 0) > 0, f"{series} is above 0")
-    require(values["process_id"] == node.process.pid, "process_id is that of the node")
-
-
-if __name__ == "__main__":
-    harness.main(test, 90)
+        assert values.get(series, 0) > 0, f"{series} is above 0"
+    assert values["process_id"] == node.process.pid, "process_id is that of the node"

@@ -1,24 +1,18 @@
-#!/usr/bin/python3
 """Tests a log entry that ends each node that applies it, following "Fatal entries" in docs/store/RECOVERY.md. The nodes
 are told that they have 4 GiB, but may allocate far less, and a transaction holds more than that.
-
-    tests/real/fatal_entry.py build/release/mneme
 """
 
 import json
-import os
 import re
-import sys
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-import harness  # noqa: E402
-from harness import Closed, Cluster, Connection, require, wait_until  # noqa: E402
+import harness
+from harness import Closed, Connection, wait_until
+from support.exit_codes import USAGE
 
 CAPPED = ["sh", "-c", f'ulimit -c 0 && ulimit -d {250 * 1024} && exec "$@"', "sh"]
 COPIES = [f"{{b}}{i}" for i in range(40)]
 COSTLY = [["MULTI"], ["SET", "{b}during", 1], *(["COPY", "{b}", key] for key in COPIES), ["DEL", *COPIES], ["EXEC"]]
 HALTED = re.compile(r"halted: .* entry (\d+) of group (\d+) \(42 commands: set, copy, del\).* --skip (\d+:\d+)")
-USAGE = 2
 
 
 def halt_of(node):
@@ -28,12 +22,12 @@ def halt_of(node):
     return HALTED.match(node.info().get("not_ready_reason", ""))
 
 
-def wedged_cluster(binary, count, wrapper):
+def wedged_cluster(start_cluster, wrapper):
     """Returns a cluster with two shards, whose first one has the fatal entry. The key `before` is in that shard."""
-    cluster = Cluster(binary, count=count, shards=2, flags=["--max-memory", "4gb"], wrapper=wrapper).start()
+    cluster = start_cluster("--max-memory", "4gb", shards=2, wrapper=wrapper)
     client = Connection(cluster.nodes[0].port, 60)
-    require(int(client.ask("CLUSTER", "KEYSLOT", "b")[1:]) < 8192 < int(client.ask("CLUSTER", "KEYSLOT", "a")[1:]),
-            "the keys are in different shards")
+    assert client.call("CLUSTER", "KEYSLOT", "b") < 8192 < client.call("CLUSTER", "KEYSLOT", "a"), (
+        "the keys are in different shards")
     writes = [("SET", "a", 1), ("SET", "{b}before", 1), ("SET", "{b}", bytes(8_000_000))]
     wait_until(lambda: set(client.ask_all(writes)) == {b"+OK\r\n"}, 60, "the keys are written", 0.5)
     try:
@@ -45,12 +39,12 @@ def wedged_cluster(binary, count, wrapper):
 
 def recover(binary, *words, code=0):
     done = harness.run([binary, "cluster", "recover", *words])
-    require(done.returncode == code, f"recover {words}: exit code {done.returncode}: {done.stderr}")
+    assert done.returncode == code, f"recover {words}: exit code {done.returncode}: {done.stderr}"
     return done
 
 
-def one_node_takes_a_snapshot(binary):
-    cluster = wedged_cluster(binary, 3, lambda id: CAPPED if id == 3 else ())
+def test_the_only_node_that_cannot_apply_an_entry_gets_beyond_it(start_cluster):
+    cluster = wedged_cluster(start_cluster, lambda id: CAPPED if id == 3 else ())
     small, client = cluster.nodes[2], Connection(cluster.nodes[0].port, 60)
 
     def is_executed():
@@ -68,13 +62,12 @@ def one_node_takes_a_snapshot(binary):
     wait_until(is_executed, 60, "the other nodes have executed the transaction", 0.5)
     wait_until(has_passed, 90, "the small node gets beyond the entry")
     wait_until(lambda: harness.replicas_agree(cluster.nodes), 30, "it has the state of the others")
-    cluster.kill()
 
 
-def no_node_can_apply(binary):
-    cluster = wedged_cluster(binary, 3, lambda id: CAPPED)
+def test_recover_skips_an_entry_that_no_node_can_apply(binary, start_cluster):
+    cluster = wedged_cluster(start_cluster, lambda id: CAPPED)
     halt = wait_until(lambda: max((halt_of(node) for node in cluster.nodes), key=bool), 120, "a node names the entry")
-    require(halt[3] == f"{halt[2]}:{halt[1]}" and halt[2] == "2", "the advice names the group and the index")
+    assert halt[3] == f"{halt[2]}:{halt[1]}" and halt[2] == "2", "the advice names the group and the index"
 
     def other_shard_serves():
         for node in cluster.nodes:
@@ -89,24 +82,16 @@ def no_node_can_apply(binary):
         if node.alive():
             node.terminate()
     directories = [node.data for node in cluster.nodes]
-    require("no batch of a client" in recover(binary, *directories, "--skip", "1:1", "--dry-run", code=USAGE).stderr,
-            "only the batches of clients are skipped")
+    assert "no batch of a client" in recover(binary, *directories, "--skip", "1:1", "--dry-run", code=USAGE).stderr, (
+        "only the batches of clients are skipped")
     recover(binary, *directories, "--skip", "2", code=USAGE)
     preview = json.loads(recover(binary, *directories, "--skip", halt[3], "--dry-run", "--json").stdout)
-    require([shard["state"] for shard in preview["shards"]] == ["skipped", "complete"], f"the dry run tells: {preview}")
-    require([(each["command"], each["keys"]) for each in preview["dropped"]]
-            == [("set", ["{b}during"]), *(("copy", ["{b}", key]) for key in COPIES), ("del", COPIES)], str(preview))
+    assert [shard["state"] for shard in preview["shards"]] == ["skipped", "complete"], f"the dry run tells: {preview}"
+    assert ([(each["command"], each["keys"]) for each in preview["dropped"]]
+            == [("set", ["{b}during"]), *(("copy", ["{b}", key]) for key in COPIES), ("del", COPIES)]), str(preview)
     done = recover(binary, *directories, "--skip", halt[3])
-    require("acknowledged" in done.stderr, "the command warns")
-    require("drops 42 commands" in done.stdout and "{b}during" in done.stdout, f"it shows what it drops: {done}")
+    assert "acknowledged" in done.stderr, "the command warns"
+    assert "drops 42 commands" in done.stdout and "{b}during" in done.stdout, f"it shows what it drops: {done}"
     cluster.start()
     replies = Connection(cluster.nodes[1].port).ask_all([("EXISTS", "a", "{b}before", "{b}"), ("EXISTS", "{b}during")])
-    require(replies == [b":3\r\n", b":0\r\n"], f"only the fatal entry is missing: {replies}")
-
-
-def test(binary, arguments):
-    one_node_takes_a_snapshot(binary)
-    no_node_can_apply(binary)
-
-
-harness.main(test, 230)
+    assert replies == [b":3\r\n", b":0\r\n"], f"only the fatal entry is missing: {replies}"

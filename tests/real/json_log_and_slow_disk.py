@@ -1,14 +1,12 @@
-#!/usr/bin/env python3
-"""Tests that `--log-format json` makes every line JSON, and that the log and `cluster status` report a slow disk.
-
-usage: json_log_and_slow_disk.py MNEME
-"""
+"""Tests that `--log-format json` makes every line JSON, and that the log and `cluster status` report a slow disk."""
 
 import json
 import os
 
+import pytest
+
 import harness
-from harness import Connection, Node, require
+from harness import Connection, Node
 
 JSON_LOG = ["--log-format", "json"]
 AWKWARD = os.fsdecode(b'"\\\n\x1b\xff\xed\xa0\x80\xc3\xa9')
@@ -17,7 +15,7 @@ AWKWARD_SHOWN = '"\\\\n\\x1b\\xff\\xed\\xa0\\x80\u00e9'
 
 def records(text):
     lines = [harness.as_json(line) for line in text.splitlines()]
-    require(all(list(line or {}) == ["time", "level", "area", "message"] for line in lines), f"all is JSON: {text}")
+    assert all(list(line or {}) == ["time", "level", "area", "message"] for line in lines), f"all is JSON: {text}"
     return lines
 
 
@@ -30,41 +28,47 @@ def has_logged(node, level, words):
 def last_error(command):
     done = harness.run(command, encoding="utf-8")
     last = records(done.stderr)[-1]
-    require(done.returncode != 0 and last["level"] == "error", f"the node ends with an error: {done.stderr}")
+    assert done.returncode != 0 and last["level"] == "error", f"the node ends with an error: {done.stderr}"
     return last["message"]
 
 
-def slow_disk(binary, node):
-    """Delays the system calls that sync. Returns the reason if this machine does not allow that."""
+@pytest.fixture(scope="module")
+def node(binary):
+    directory = os.path.join(harness.temporary_directory(), AWKWARD)
+    os.mkdir(directory)
+    flags = [*JSON_LOG, "--io", "thread", "--max-memory", "900000G", "--log-probes", "election_won"]
+    return Node(binary, directory, flags=flags).started()
+
+
+def test_the_log_is_json_despite_an_awkward_directory_name(node):
+    assert has_logged(node, "notice", AWKWARD_SHOWN), "the first line names the directory"
+
+
+def test_a_warning_about_the_flags_is_json(node):
+    assert has_logged(node, "warn", "--max-memory")
+
+
+def test_the_errors_of_a_start_are_json(node):
+    last_error(node.command)  # the directory is in use
+    assert "--colour" in last_error([*node.command, "--colour"]), "an unknown flag is named"
+
+
+@pytest.mark.parametrize("shift", range(4))
+def test_a_long_line_is_cut_between_characters(node, shift):
+    assert last_error([*node.command, "--join", "x" * shift + '"\u00e9' * 3000]).endswith("...")
+
+
+def test_the_log_and_the_status_report_slow_syncs(binary, node):
     calls = "fsync,fdatasync,pwritev2"
     tracer = harness.start(["strace", "-f", "-p", str(node.process.pid), "-e", f"trace={calls}", "-e",
                             f"inject={calls}:delay_enter=600000"], node.log + ".strace")
     connection = Connection(node.port)
     while not has_logged(node, "warn", "slow disk"):
         if tracer.poll() is not None:
-            return "strace cannot attach to the node"
+            pytest.skip("strace cannot attach to the node")
         connection.ask("INCR", "n")
     status = json.loads(harness.run([binary, "cluster", "status", "--json", "--node", f"127.0.0.1:{node.port}"]).stdout)
-    require(status["nodes"][0]["disk_slow"] and "the disk of n1 is slow" in str(status["warnings"]),
-            f"status shows the slow disk: {status}")
+    assert status["nodes"][0]["disk_slow"] and "the disk of n1 is slow" in str(status["warnings"]), (
+        f"status shows the slow disk: {status}")
     tracer.terminate()
     tracer.wait(20)
-
-
-def test(binary, arguments):
-    directory = os.path.join(harness.temporary_directory(), AWKWARD)
-    os.mkdir(directory)
-    flags = [*JSON_LOG, "--io", "thread", "--max-memory", "900000G", "--log-probes", "election_won"]
-    node = Node(binary, directory, flags=flags).started()
-    require(has_logged(node, "notice", AWKWARD_SHOWN), f"the first line names the directory: {node.output()}")
-    require(has_logged(node, "warn", "--max-memory"), "a warning about the flags is JSON")
-    last_error(node.command)  # the directory is in use
-    require("--colour" in last_error([*node.command, "--colour"]), "an unknown flag is named")
-    for shift in range(4):
-        message = last_error([*node.command, "--join", "x" * shift + '"\u00e9' * 3000])
-        require(message.endswith("..."), f"a long line is cut between characters: {message[-80:]}")
-    return slow_disk(binary, node)
-
-
-if __name__ == "__main__":
-    harness.main(test, 90)

@@ -1,8 +1,8 @@
 """No update of docs/deploy/kubernetes.yaml takes the majority, with a real API server and real controllers.
 
-usage: kubernetes_updates.py MNEME FOLDER    FOLDER has kube-apiserver, kube-controller-manager, kubectl and etcd
+--kubernetes=FOLDER names the folder with kube-apiserver, kube-controller-manager, kubectl and etcd.
 
-No container runs. This script plays the scheduler and the kubelet, and reports a pod as ready when a node would be.
+No container runs. The test plays the scheduler and the kubelet, and reports a pod as ready when a node would be.
 stateful_set.py tests the nodes in the pods.
 """
 
@@ -15,11 +15,12 @@ import subprocess
 import time
 from pathlib import Path
 
-import yaml
+import pytest
 
 import harness
-from harness import require, wait_until
-from support import namespace
+from harness import wait_until
+
+yaml = pytest.importorskip("yaml")
 
 DEPLOY = Path(__file__).parents[2] / "docs/deploy"
 MANIFEST = list(yaml.safe_load_all((DEPLOY / "kubernetes.yaml").read_text()))
@@ -30,10 +31,11 @@ BROKEN = "registry.example/mneme:broken"  # a pod with this image never becomes 
 SECONDS = 90  # of each wait
 QUIET = 5  # seconds in which nothing may happen; longer than minReadySeconds and a round of the script together
 
+pytestmark = pytest.mark.namespace
+
 
 class ControlPlane:
-    def __init__(self):
-        self.folder = folder = harness.temporary_directory()
+    def __init__(self, folder):
         etcd, peer = (f"http://127.0.0.1:{port}" for port in (2379, 2380))  # all ports are free in this namespace
         key, certificate = f"{folder}/tls.key", f"{folder}/tls.crt"
         subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=test", "-addext",
@@ -41,7 +43,6 @@ class ControlPlane:
                        check=True, capture_output=True)
         self.tls = ssl.create_default_context(cafile=certificate)
         Path(folder, "tokens").write_text(f"{TOKEN},admin,admin,system:masters\n")
-        os.environ.update(KUBECONFIG=f"{folder}/config", KUBECACHEDIR=f"{folder}/cache")
         Path(folder, "config").write_text(json.dumps({
             "apiVersion": "v1", "kind": "Config", "current-context": "test",
             "clusters": [{"name": "test",
@@ -60,7 +61,7 @@ class ControlPlane:
              f"--service-account-signing-key-file={key}", "--disable-admission-plugins=ServiceAccount"], log)
 
         def serves():
-            require(server.poll() is None, f"the API server has ended: {log.read_text()[-2000:]}")
+            assert server.poll() is None, f"the API server has ended: {log.read_text()[-2000:]}"
             return harness.listens(6443) and self.call("GET", "/readyz")[0] == 200
 
         wait_until(serves, SECONDS, "the API server is ready", 0.5)
@@ -76,6 +77,18 @@ class ControlPlane:
         answer = response.status, harness.as_json(response.read())
         connection.close()
         return answer
+
+
+@pytest.fixture
+def plane(option, directory, monkeypatch):
+    if not (programs := option("kubernetes")):
+        pytest.skip("--kubernetes is not given")
+    if missing := [name for name in PROGRAMS if not Path(programs, name).exists()]:
+        pytest.skip(f"{programs} lacks {', '.join(missing)}; .ci/nightly peers installs them")
+    monkeypatch.setenv("PATH", programs, prepend=os.pathsep)
+    monkeypatch.setenv("KUBECONFIG", f"{directory}/config")
+    monkeypatch.setenv("KUBECACHEDIR", f"{directory}/cache")
+    return ControlPlane(directory)
 
 
 def is_ready(pod):
@@ -100,7 +113,7 @@ class Installation:
     def kubectl(self, *words, text=""):
         done = subprocess.run(["kubectl", "--namespace", self.name, *words], input=text, text=True,
                               capture_output=True, timeout=SECONDS)
-        require(done.returncode == 0, f"kubectl {words}: {done.stderr}")
+        assert done.returncode == 0, f"kubectl {words}: {done.stderr}"
 
     def apply(self, image, **changes):
         documents = copy.deepcopy(MANIFEST)
@@ -159,35 +172,35 @@ class Installation:
     def finish_update(self, update, image):
         self.until(lambda: update.poll() is not None, "the update ends")
         print(f"{self.name}, to image {image}:\n{self.log.read_text()}", flush=True)
-        require(update.returncode == 0, "the update succeeds")
-        require(self.ready() == PODS and {self.image(name) for name in PODS} == {image}, "all pods are new and ready")
-        require(self.fewest_ready >= 2, f"only {self.fewest_ready} pods were ready")
+        assert update.returncode == 0, "the update succeeds"
+        assert self.ready() == PODS and {self.image(name) for name in PODS} == {image}, "all pods are new and ready"
+        assert self.fewest_ready >= 2, f"only {self.fewest_ready} pods were ready"
 
 
-def ordered_pods_never_found_a_cluster(plane):
+def test_ordered_pods_never_found_a_cluster(plane):
     site = Installation(plane, "ordered", podManagementPolicy="OrderedReady")
     site.until(lambda: site.pods, "the first pod exists")
     site.idle()
-    require(set(site.pods) == {"mneme-0"} and not site.ready(), "the first pod waits alone")
+    assert set(site.pods) == {"mneme-0"} and not site.ready(), "the first pod waits alone"
 
 
-def a_rolling_update_takes_the_majority(plane):
+def test_a_rolling_update_takes_the_majority(plane):
     site = Installation(plane, "rolling", updateStrategy=None)
     site.settle()
     site.settle("mneme-0")
     site.apply("2", updateStrategy=None)
     site.until(lambda: len(site.ended) >= 2, "the controller deletes two pods")
-    require(site.ended[:2] == ["mneme-2", "mneme-1"] and site.fewest_ready < 2, f"deleted: {site.ended}")
+    assert site.ended[:2] == ["mneme-2", "mneme-1"] and site.fewest_ready < 2, f"deleted: {site.ended}"
 
 
-def a_set_with_rolling_updates_takes_the_manifest(plane):
+def test_a_set_with_rolling_updates_takes_the_manifest(plane):
     site = Installation(plane, "earlier", updateStrategy=None)
     site.settle()
     site.apply("2")
     site.idle()
-    require(not site.ended, f"applying the manifest has deleted {site.ended}")
+    assert not site.ended, f"applying the manifest has deleted {site.ended}"
     site.finish_update(site.start_update(), "2")
-    require(site.ended == ["mneme-2", "mneme-1", "mneme-0"], f"each pod is replaced once: {site.ended}")
+    assert site.ended == ["mneme-2", "mneme-1", "mneme-0"], f"each pod is replaced once: {site.ended}"
 
 
 def an_update_waits_for_a_lower_pod(site):
@@ -196,10 +209,10 @@ def an_update_waits_for_a_lower_pod(site):
     update = site.start_update()
     site.until(lambda: site.ended, "the pod that is not ready is replaced")
     site.idle()
-    require(site.ended == ["mneme-0"] and update.poll() is None, f"the others stay: {site.ended}")
+    assert site.ended == ["mneme-0"] and update.poll() is None, f"the others stay: {site.ended}"
     status, _ = site.plane.call("POST", f"{site.path}/mneme-2/eviction",
                                 {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "mneme-2"}})
-    require(status == 429, f"the budget also refuses the eviction of a drain, not {status}")
+    assert status == 429, f"the budget also refuses the eviction of a drain, not {status}"
     site.held.clear()
     site.finish_update(update, "2")
 
@@ -210,11 +223,11 @@ def a_broken_image_stops_at_one_pod(site):
     update = site.start_update()
     site.until(lambda: site.ended, "a pod is replaced")
     site.idle()
-    require(site.ended == ["mneme-2"], f"the others stay: {site.ended}")
+    assert site.ended == ["mneme-2"], f"the others stay: {site.ended}"
     harness.terminate_all([update], SECONDS)
     site.apply("2")
     site.finish_update(site.start_update(), "2")
-    require(site.ended == ["mneme-2", "mneme-2"], f"the way back replaces only the broken pod: {site.ended}")
+    assert site.ended == ["mneme-2", "mneme-2"], f"the way back replaces only the broken pod: {site.ended}"
 
 
 def an_update_without_a_majority_evicts_nothing(site):
@@ -223,7 +236,7 @@ def an_update_without_a_majority_evicts_nothing(site):
     site.apply("3")
     update = site.start_update()
     site.until(lambda: "disruption budget" in site.log.read_text(), "the script names the budget")
-    require(not site.ended and update.poll() is None, f"evicted: {site.ended}")
+    assert not site.ended and update.poll() is None, f"evicted: {site.ended}"
     harness.terminate_all([update], SECONDS)
 
 
@@ -231,27 +244,18 @@ def all_pods_restart_at_once(site):
     site.kubectl("delete", "pods", "--selector", "app.kubernetes.io/name=mneme", "--wait=false")
     site.until(lambda: set(site.ended) == PODS, "all pods have ended")
     site.settle()
-    require({site.image(name) for name in PODS} == {"3"}, "the pods return with the newest template")
+    assert {site.image(name) for name in PODS} == {"3"}, "the pods return with the newest template"
 
 
 def two_updates_at_once_keep_the_majority(site):
     site.kubectl("rollout", "restart", "statefulset", "mneme")
     other = site.start_update()
     site.finish_update(site.start_update(), "3")
-    require(other.wait(SECONDS) == 0 and sorted(site.ended) == sorted(PODS), f"each is replaced once: {site.ended}")
+    assert other.wait(SECONDS) == 0 and sorted(site.ended) == sorted(PODS), f"each is replaced once: {site.ended}"
 
 
-def test(binary, arguments):
-    folder = os.path.abspath(arguments[0])
-    if missing := [name for name in PROGRAMS if not Path(folder, name).exists()]:
-        return f"{folder} lacks {', '.join(missing)}; .ci/nightly peers installs them"
-    if why := namespace.enter():
-        return why
-    os.environ["PATH"] = f"{folder}:{os.environ['PATH']}"
-    plane = ControlPlane()
-    ordered_pods_never_found_a_cluster(plane)
-    a_rolling_update_takes_the_majority(plane)
-    a_set_with_rolling_updates_takes_the_manifest(plane)
+def test_no_update_of_the_shipped_manifest_takes_the_majority(plane):
+    """Each step begins with the pods and the image that the previous step has left."""
     site = Installation(plane, "shipped")
     site.settle()
     an_update_waits_for_a_lower_pod(site)
@@ -259,6 +263,3 @@ def test(binary, arguments):
     an_update_without_a_majority_evicts_nothing(site)
     all_pods_restart_at_once(site)
     two_updates_at_once_keep_the_majority(site)
-
-
-harness.main(test, 300)

@@ -1,7 +1,5 @@
 """A node waits for an address that appears after its start, as at a boot with DHCP or a VPN.
 
-usage: late_address.py MNEME
-
 All addresses exist only in the network namespace of the test.
 """
 
@@ -9,15 +7,19 @@ import re
 import subprocess
 from pathlib import Path
 
+import pytest
+
 import harness
-from harness import Connection, Node, require, wait_until
-from support import namespace
+from harness import Node, wait_until
+from support.exit_codes import UNAVAILABLE
 
 UNIT = Path(__file__).parents[2] / "cmd/package/mneme.service"
-UNAVAILABLE = 69
 PORT = 7001
 SECONDS = 20
 WAIT_SECONDS = 30  # kLateAddressWait of cmd/store/node.cc
+ADDRESS_FLAGS = ["--listen", "--admin", "--sentinel"]
+
+pytestmark = pytest.mark.namespace
 
 
 def waiting_node(binary, flag, ip):
@@ -32,36 +34,32 @@ def waiting_node(binary, flag, ip):
     return node
 
 
-def the_node_serves_when_its_address_appears(binary, flag, ip):
+@pytest.mark.parametrize("flag", ADDRESS_FLAGS)
+def test_the_node_serves_when_its_address_appears(binary, flag):
+    ip = "10.77.1.1"
     node = waiting_node(binary, flag, ip)
     subprocess.run(["ip", "address", "add", f"{ip}/32", "dev", "lo"], check=True)
     node.wait_ready(SECONDS)
-    require(harness.listens(PORT, ip), f"the node listens on the address of {flag}")
-    require(Connection(node.port, host=node.ip).ask("SET", "k", "v") == b"+OK\r\n", "SET succeeds")
-    require(node.whole_output().count("cannot listen") == 1, f"the node logs its wait once: {node.output()}")
-    require(node.terminate() == 0, "SIGTERM ends the node")
+    assert harness.listens(PORT, ip), f"the node listens on the address of {flag}"
+    assert node.connect().ask("SET", "k", "v") == b"+OK\r\n", "SET succeeds"
+    assert node.whole_output().count("cannot listen") == 1, f"the node logs its wait once: {node.output()}"
+    assert node.terminate() == 0, "SIGTERM ends the node"
 
 
-def a_wrong_address_ends_in_an_error_that_systemd_restarts(node, flag):
-    code = node.process.wait(WAIT_SECONDS + SECONDS)
-    last_line = node.output().splitlines()[-1]
-    require(code == UNAVAILABLE and last_line.startswith("mneme: ") and "10.77.1.99" in last_line,
-            f"{flag}: exit code {code}, and {last_line}")
-    require(("--admin" in last_line) == (flag == "--admin"), f"{flag}: {last_line}")
-    unit = dict(re.findall(r"^(\w+)=(.*)", UNIT.read_text(), re.MULTILINE))
-    require(unit["Restart"] == "on-failure" and str(code) not in unit["RestartPreventExitStatus"].split(),
-            "the unit restarts the node")
+@pytest.mark.parametrize("flag", ADDRESS_FLAGS)
+def test_sigterm_ends_the_wait(binary, flag):
+    assert waiting_node(binary, flag, "10.77.1.98").terminate(10) == 0
 
 
-def test(binary, arguments):
-    if why := namespace.enter():
-        return why
+def test_a_wrong_address_ends_in_an_error_that_systemd_restarts(binary):
+    """Both nodes wait at the same time, which halves the duration of the test."""
     mistyped = {flag: waiting_node(binary, flag, "10.77.1.99") for flag in ("--listen", "--admin")}
-    for number, flag in enumerate(("--listen", "--admin", "--sentinel"), 1):
-        the_node_serves_when_its_address_appears(binary, flag, f"10.77.1.{number}")
-        require(waiting_node(binary, flag, "10.77.1.98").terminate(10) == 0, f"SIGTERM ends the wait for {flag}")
+    unit = dict(re.findall(r"^(\w+)=(.*)", UNIT.read_text(), re.MULTILINE))
     for flag, node in mistyped.items():
-        a_wrong_address_ends_in_an_error_that_systemd_restarts(node, flag)
-
-
-harness.main(test, 90)
+        code = node.process.wait(WAIT_SECONDS + SECONDS)
+        last_line = node.output().splitlines()[-1]
+        assert code == UNAVAILABLE and last_line.startswith("mneme: ") and "10.77.1.99" in last_line, (
+            f"{flag}: exit code {code}, and {last_line}")
+        assert ("--admin" in last_line) == (flag == "--admin"), f"{flag}: {last_line}"
+        assert unit["Restart"] == "on-failure" and str(code) not in unit["RestartPreventExitStatus"].split(), (
+            "the unit restarts the node")

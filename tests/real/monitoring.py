@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Watches a cluster with Prometheus and with the status page in Chromium, while a shard moves and nodes die.
 
-usage: monitoring.py MNEME [FOLDER]     with FOLDER, saves a screenshot of each stage there
+--keep=FOLDER saves a screenshot of each stage there.
 """
 import json
 import os
@@ -12,8 +11,10 @@ import sys
 from pathlib import Path
 from urllib.parse import urlencode
 
+import pytest
+
 import harness
-from harness import Cluster, Connection, Node, require, wait_until
+from harness import Cluster, Connection, Node, wait_until
 from support.admin import add_admin_ports, get, wait_for_readiness
 from support.divergence import make_odd
 
@@ -25,6 +26,9 @@ RULES = ROOT / "docs/monitoring/alerts.yml"
 DASHBOARD = ROOT / "docs/monitoring/dashboard.json"
 ONLY_WITH_TLS = {"mneme_tls_certificate_expiry_timestamp_seconds"}
 RACK = "<img/src=x/onerror=alert(1)>\"'&amp;"
+
+pytestmark = pytest.mark.skipif(not all(map(shutil.which, ("prometheus", "promtool", "chromium"))),
+                                reason="Prometheus or Chromium is missing; run script/bootstrap slow")
 
 
 class Prometheus:
@@ -43,7 +47,7 @@ class Prometheus:
 
     def ask(self, path, **parameters):
         status, body = get(self.port, f"/api/v1/{path}?{urlencode(parameters)}")
-        require(status == 200, f"Prometheus answers {path} {parameters} with {status}: {body}")
+        assert status == 200, f"Prometheus answers {path} {parameters} with {status}: {body}"
         return json.loads(body)["data"]
 
     def has_numbers(self, query):
@@ -61,7 +65,7 @@ def check_queries(prometheus, node):
             query = target["expr"].replace("$job", "mneme").replace("$instance", ".*").replace("$__rate_interval", "1m")
             wait_until(lambda: client.ask("INCR", "load") and prometheus.has_numbers(query), 60, f"{query} has numbers")
     unknown = set(re.findall(r"(?<!:)mneme_\w+", RULES.read_text())) - set(prometheus.ask("label/__name__/values"))
-    require(unknown == ONLY_WITH_TLS, f"the rules use metrics that no node has: {unknown}")
+    assert unknown == ONLY_WITH_TLS, f"the rules use metrics that no node has: {unknown}"
     wait_until(lambda: all(rule["health"] == "ok" for rule in prometheus.ask("rules")["groups"][0]["rules"]), 30,
                "all rules can be evaluated")
     # Other programs may use the disk and the CPU.
@@ -70,21 +74,24 @@ def check_queries(prometheus, node):
     for arguments in (["metrics"], ["rules", RULES]):
         done = subprocess.run(["promtool", "check", *arguments], input=get(node.admin, "/metrics")[1], text=True,
                               capture_output=True, timeout=60)
-        require(done.returncode == 0, str(done))
+        assert done.returncode == 0, str(done)
 
 
-def check_alerts_of_sick_states(directory, node):
+def test_each_sick_state_fires_its_alert(binary, directory):
     """Gives the rules each of the node's series of mneme_sick with the value 1. sick_states.py causes the states."""
+    node = Node(binary, directory)
+    add_admin_ports([node])
+    wait_for_readiness(node.started(), "ready")
     alerts = {"disk_stalled": "MnemeDiskStalled", "disk_full": "MnemeDiskFull", "disk_slow": "MnemeDiskSlow",
               "starved": "MnemeStarved", "link_broken": "MnemeLinkBroken", "halted": "MnemeReplicaHalted"}
     tests = [{"interval": "1m", "input_series": [{"series": series, "values": "1x10"}],
               "promql_expr_test": [{"expr": 'count by (alertname) (ALERTS{alertstate="firing"})', "eval_time": "5m",
                                     "exp_samples": [{"labels": f'{{alertname="{alerts[state]}"}}', "value": 1}]}]}
              for series, state in re.findall(r'(mneme_sick{state="(\w+)"})', get(node.admin, "/metrics")[1])]
-    require(len(tests) == len(alerts), f"the node has other states than {alerts}")
+    assert len(tests) == len(alerts), f"the node has other states than {alerts}"
     Path(directory, "test.yml").write_text(json.dumps({"rule_files": [str(RULES)], "tests": tests}))
     done = harness.run(["promtool", "test", "rules", f"{directory}/test.yml"])
-    require(done.returncode == 0, f"a sick state has no alert: {done.stdout}{done.stderr}")
+    assert done.returncode == 0, f"a sick state has no alert: {done.stdout}{done.stderr}"
 
 
 class Page:
@@ -99,10 +106,10 @@ class Page:
                    f"{selector} shows '{text}'")
 
     def check(self, stage):
-        require(self.browser.evaluate("document.body.scrollWidth <= document.documentElement.clientWidth"),
-                f"{stage}: the page fits the screen")
+        assert self.browser.evaluate("document.body.scrollWidth <= document.documentElement.clientWidth"), (
+            f"{stage}: the page fits the screen")
         text = self.browser.evaluate("document.body.innerText")
-        require(not re.search("undefined|NaN|null", text), f"{stage}: a value is missing in {text}")
+        assert not re.search("undefined|NaN|null", text), f"{stage}: a value is missing in {text}"
         if self.screenshots:
             Path(self.screenshots, f"{stage}.png").write_bytes(self.browser.screenshot())
 
@@ -115,7 +122,7 @@ def check_healthy_page(page, address):
     wait_until(lambda: (page.count(".replica.leader"), page.count(".replica.follower")) == (9, 18), 30,
                "each shard and the map have a leader and two followers")
     page.wait_for("#nodes", RACK)
-    require(page.count("img") == 0, "the name of a rack stays text")
+    assert page.count("img") == 0, "the name of a rack stays text"
     page.browser.click('#matrix [data-group="5"]')
     page.browser.press("ArrowRight")
     page.wait_for("#details", "Shard 6")
@@ -126,7 +133,7 @@ def check_move(page, binary, node):
     client = Connection(node.port)
     client.ask_all([("SET", f"{{b}}{i}", os.urandom(1 << 20)) for i in range(4)])  # slot 3300, in shard 3
     done = harness.run([binary, "cluster", "move", "3", "n2", "n4", "--no-wait", "--node", f"127.0.0.1:{node.port}"])
-    require(done.returncode == 0, str(done))
+    assert done.returncode == 0, str(done)
     page.wait_for("#changes", "shard 3: move n2 to n4")
     page.check("move")
     page.wait_for("#changes", "shard 3: move n2 to n4, done")
@@ -142,10 +149,7 @@ def check_odd_replica(page, prometheus, writer, odd):
     wait_until(lambda: "MnemeReplicaSetAside" in prometheus.firing(), 30, "the alert fires")
 
 
-def test(binary, arguments):
-    if not all(map(shutil.which, ("prometheus", "promtool", "chromium"))):
-        return "Prometheus or Chromium is missing; run script/bootstrap slow"
-    directory = harness.temporary_directory()
+def test_the_page_and_the_alerts_follow_a_move_and_the_death_of_all_nodes(binary, directory, option):
     cluster = Cluster(binary, directory, shards=8, flags=["--snapshot-rate", "2", "--checkpoint", "1"])
     first, second, third = cluster.nodes
     fourth = Node(binary, directory, 4, join=f"127.0.0.1:{first.port}", flags=["--no-balance", "--rack", RACK])
@@ -155,11 +159,10 @@ def test(binary, arguments):
     wait_for_readiness(fourth.started(), "ready")
     address = f"http://127.0.0.1:{first.admin}/"
     with Browser() as browser:
-        page = Page(browser, arguments and arguments[0])
+        page = Page(browser, option("keep"))
         check_healthy_page(page, address)
         check_move(page, binary, first)
         check_queries(prometheus, first)
-        check_alerts_of_sick_states(directory, first)
         check_odd_replica(page, prometheus, first, third)
 
         third.kill()
@@ -171,14 +174,10 @@ def test(binary, arguments):
         expected = {"MnemeNodeDown", "MnemeNodeNotReady", "MnemeNoLeader", "MnemeUnderreplicated"}
         wait_until(lambda: expected <= prometheus.firing(), 30, f"{expected} fire")
         page.check("minority")
-        require(not browser.errors, f"the page has errors: {browser.errors}")
-        require(all(url.startswith((address, "data:")) for url in browser.requests), "the page is self-contained")
-        require(browser.evaluate("try { document.body.innerHTML = '' } catch (refused) { true }"),
-                "the content security policy forbids making markup of strings")
+        assert not browser.errors, f"the page has errors: {browser.errors}"
+        assert all(url.startswith((address, "data:")) for url in browser.requests), "the page is self-contained"
+        assert browser.evaluate("try { document.body.innerHTML = '' } catch (refused) { true }"), (
+            "the content security policy forbids making markup of strings")
         first.kill()
         page.wait_for("#badge", "NO ANSWER")
         page.check("outdated")
-
-
-if __name__ == "__main__":
-    harness.main(test, 200)

@@ -1,9 +1,7 @@
 """Makes the Debian package, installs it in a bare root, uses it there, and purges it.
 
-usage: package.py MNEME
-
 The root is a copy of this machine's files of a few essential packages and of those that the package depends on, so
-nothing is downloaded, and a missing dependency shows. No systemd runs there: this script runs the commands of the unit,
+nothing is downloaded, and a missing dependency shows. No systemd runs there: the test runs the commands of the unit,
 takes the notifications, and compares the node's system calls with the unit's filter.
 """
 
@@ -13,12 +11,12 @@ import shlex
 import shutil
 import signal
 import socket
-import subprocess
 from pathlib import Path
 
+import pytest
+
 import harness
-from harness import Connection, require, wait_until
-from support import namespace
+from harness import Connection, wait_until
 
 SOURCE = Path(__file__).resolve().parents[2]
 ESSENTIAL = "bash, coreutils, dash, diffutils, dpkg, libc-bin"
@@ -28,7 +26,7 @@ PORT = 6399
 
 def output(*command, quiet=False):
     done = harness.run(command, 120)
-    require(done.returncode == 0 and not (quiet and done.stderr), f"{command}: {done.stdout}{done.stderr}")
+    assert done.returncode == 0 and not (quiet and done.stderr), f"{command}: {done.stdout}{done.stderr}"
     return done.stdout
 
 
@@ -94,7 +92,7 @@ class Service:
             while notification not in self.notifications.recv(4096).decode():
                 pass
         except TimeoutError:
-            require(False, f"the node sends {notification!r}: {(self.root / 'log').read_text()}")
+            pytest.fail(f"the node sends {notification!r}: {(self.root / 'log').read_text()}")
 
     def reload(self):
         command = shlex.split(settings(self.root, "ExecReload")[0].replace("$$", "$"))
@@ -104,7 +102,7 @@ class Service:
         """Returns the output of strace."""
         self.process.send_signal(signal.SIGTERM)
         self.wait_for("STOPPING=1")
-        require(self.process.wait(60) == 0, "the node ends in good order")
+        assert self.process.wait(60) == 0, "the node ends in good order"
         calls = self.root / "calls"
         wait_until(lambda: re.search(rf"(?m)^{self.process.pid} +\+\+\+", calls.read_text()), 60, "strace has ended")
         return calls.read_text().partition('execve("/usr/bin/mneme"')[2]
@@ -116,7 +114,7 @@ def node_runs_within_the_unit(root):
         service = Service(root, *flags)
         service.wait_for("READY=1\nSTATUS=node 1")
         service.reload()
-        require(Connection(PORT).ask("INCR", "starts") == b":%d\r\n" % count, "a node that is ready has its data")
+        assert Connection(PORT).ask("INCR", "starts") == b":%d\r\n" % count, "a node that is ready has its data"
         trace += service.stop()
     founder = Service(root, "--data=/var/lib/mneme/founder", "--id=1", f"--cluster=1=127.0.0.1:{PORT},2=absent:{PORT}")
     founder.wait_for("READY=1\nSTATUS=waiting for the other nodes")
@@ -124,12 +122,12 @@ def node_runs_within_the_unit(root):
 
     allowed, denied = (calls_of(line.lstrip("~").split()) for line in settings(root, "SystemCallFilter"))
     used = set(re.findall(r"(?m)^\d+ +(\w+)\(", trace))
-    require({"io_uring_setup", "listen"} <= used, f"strace has seen the nodes: {used}")
-    require(re.search(r'"\\1(\\0){11}.* = 128', trace), "a reload sends SIGHUP, which a node reads from its signalfd")
+    assert {"io_uring_setup", "listen"} <= used, f"strace has seen the nodes: {used}"
+    assert re.search(r'"\\1(\\0){11}.* = 128', trace), "a reload sends SIGHUP, which a node reads from its signalfd"
     refused = (used | {"io_uring_enter", "io_uring_register"}) - (allowed - denied)
     refused |= set(re.findall(r"socket\((AF_\w+)", trace)) - set(settings(root, "RestrictAddressFamilies")[0].split())
     refused |= set(re.findall(r"PROT_WRITE\|PROT_EXEC|mprotect.*PROT_EXEC", trace))
-    require(not refused, f"the unit would refuse {refused}")
+    assert not refused, f"the unit would refuse {refused}"
 
 
 def unit_is_sound(root):
@@ -143,48 +141,41 @@ def manuals_work(root):
     text = output("sh", "-c", 'zcat "$0"/*.gz | groff -man -ww -Tascii -P-cbou', root / "usr/share/man/man1",
                   quiet=True)
     for part in "MNEME-CLUSTER-MOVE(1)", "mneme cluster move 3 n1 n4", "--founders", "Environment: MNEME_DATA":
-        require(part in text, f"the man pages have '{part}'")
+        assert part in text, f"the man pages have '{part}'"
     complete = ('. /usr/share/bash-completion/completions/mneme; COMP_WORDS=(mneme "$@"); COMP_CWORD=$#; '
                 '_mneme mneme "${COMP_WORDS[-1]}" "${COMP_WORDS[-2]}"; echo "${COMPREPLY[@]}"')
     for line, word in ("clu", "cluster"), ("cluster split 2 --dr", "--dry-run"), ("node --io u", "uring"):
         offered = output("chroot", root, "bash", "-c", complete, "bash", *line.split())
-        require(offered.strip() == word, f"bash completes '{line}' to {word}, not to {offered}")
+        assert offered.strip() == word, f"bash completes '{line}' to {word}, not to {offered}"
 
 
 def data_outlives_the_package(root):
     configuration = root / "etc/mneme/mneme.toml"
     configuration.write_text("# edited\n")
     output("chroot", root, "dpkg", "--install", "/mneme.deb")
-    require(configuration.read_text() == "# edited\n", "an upgrade keeps the configuration")
+    assert configuration.read_text() == "# edited\n", "an upgrade keeps the configuration"
     data = set((root / "var/lib/mneme").rglob("*"))
     output("chroot", root, "dpkg", "--purge", "mneme")
-    require(not configuration.exists() and not (root / "usr/bin/mneme").exists(), "a purge removes the package")
-    require(data and data == set((root / "var/lib/mneme").rglob("*")), "a purge keeps the data")
+    assert not configuration.exists() and not (root / "usr/bin/mneme").exists(), "a purge removes the package"
+    assert data and data == set((root / "var/lib/mneme").rglob("*")), "a purge keeps the data"
 
 
-def test(binary, arguments):
+@pytest.mark.namespace(all_users=True)
+def test_the_package_works_in_a_bare_root_from_installation_to_purge(binary, directory, small_disk):
+    """One test, because each test with namespaces would have to make and install the package again."""
     for tool in "dpkg-shlibdeps", "systemd-analyze", "groff", "strace":
         if not shutil.which(tool):
-            return f"{tool} is not installed"
-    if why := namespace.enter(all_users=True):
-        return why
-    os.umask(0o022)
+            pytest.skip(f"{tool} is not installed")
+    os.umask(0o022)  # the test has a process of its own
     package = output(SOURCE / "script/package", binary, harness.temporary_directory()).strip()
-    root = Path(harness.temporary_directory())
-    namespace.small_disk(root, 2 << 30)
-    try:
-        fill_root(root, with_dependencies(f"{ESSENTIAL}, {output('dpkg-deb', '--field', package, 'Depends')}"))
-        (root / "etc/nsswitch.conf").write_text("hosts: files\n")
-        shutil.copy(package, root / "mneme.deb")
-        output("chroot", root, "dpkg", "--install", "/mneme.deb")
-        report = harness.as_json(output("chroot", root, "mneme", "sim", "--seeds", "1..2", "--json"))
-        require(report["passed"] == 2, f"two seeds pass: {report}")
-        node_runs_within_the_unit(root)
-        unit_is_sound(root)
-        manuals_work(root)
-        data_outlives_the_package(root)
-    finally:
-        subprocess.run(["umount", "--lazy", root], check=True)
-
-
-harness.main(test, 220)
+    root = Path(small_disk(directory, 2 << 30))
+    fill_root(root, with_dependencies(f"{ESSENTIAL}, {output('dpkg-deb', '--field', package, 'Depends')}"))
+    (root / "etc/nsswitch.conf").write_text("hosts: files\n")
+    shutil.copy(package, root / "mneme.deb")
+    output("chroot", root, "dpkg", "--install", "/mneme.deb")
+    report = harness.as_json(output("chroot", root, "mneme", "sim", "--seeds", "1..2", "--json"))
+    assert report["passed"] == 2, f"two seeds pass: {report}"
+    node_runs_within_the_unit(root)
+    unit_is_sound(root)
+    manuals_work(root)
+    data_outlives_the_package(root)

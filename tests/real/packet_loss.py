@@ -1,19 +1,26 @@
 """Real nodes while packets are lost and names do not resolve.
 
-usage: packet_loss.py MNEME [SECONDS_OF_OUTAGE]
-
 Prints how long each recovery takes. The limits here only tell a recovery from TCP's own timeouts of many minutes;
-tests/unit/node/outage_test.cc holds the nodes to seconds, in virtual time.
+tests/unit/node/outage_test.cc holds the nodes to seconds, in virtual time. --outage sets the seconds of the outage.
 """
 
 import os
 import time
 
+import pytest
+
 import harness
-from harness import Closed, Cluster, Connection, Node, require, wait_until
+from harness import Closed, Connection, Node, wait_until
 from support import namespace
 
 KEYS = [word for i in range(64) for word in (f"key{i}", "value")]  # on all shards
+
+pytestmark = pytest.mark.namespace
+
+
+@pytest.fixture
+def cluster(start_cluster):
+    return start_cluster("--segment", "16", shards=16)
 
 
 def ask(port, *words, seconds=20):
@@ -39,8 +46,9 @@ def drop_existing(ports):
     return existing
 
 
-def peers_recover(cluster, outage):
-    ports = [node.port for node in cluster.nodes]
+@pytest.mark.timeout(0)
+def test_peers_recover_from_silent_connections_and_an_outage(cluster, option):
+    ports, outage = cluster.ports, option("outage", 8)
 
     def writes():
         return ask(ports[0], "MSET", *KEYS) == b"+OK\r\n"
@@ -54,8 +62,9 @@ def peers_recover(cluster, outage):
     timed(f"all shards take writes after an outage of {outage} s", writes)
 
 
-def dead_clients_leave(node):
-    require(ask(node.port, "SET", "large", "x" * (4 << 20)) == b"+OK\r\n", "a large value is stored")
+def test_dead_clients_are_dropped_but_a_slow_one_stays(cluster):
+    node = cluster.nodes[0]
+    assert ask(node.port, "SET", "large", "x" * (4 << 20)) == b"+OK\r\n", "a large value is stored"
     slow, idle, waiting = (Connection(node.port) for _ in range(3))
     for client in slow, idle, waiting:
         client.ask("PING")
@@ -65,13 +74,11 @@ def dead_clients_leave(node):
     waiting.send(harness.request("GET", "large"))
     timed("two dead clients are gone", lambda: node.info("clients").get("connected_clients") == "2")
     time.sleep(2)
-    require(len(harness.bulk(slow.reply()[0])) == 4 << 20, "a client that reads late gets its whole reply")
-    slow.close()
-    namespace.drop()
+    assert len(slow.receive()) == 4 << 20, "a client that reads late gets its whole reply"
 
 
-def snapshot_recovers(binary):
-    cluster = Cluster(binary, flags=["--checkpoint", "1", "--segment", "4"]).start()
+def test_a_snapshot_arrives_although_its_first_transfer_goes_silent(start_cluster):
+    cluster = start_cluster("--checkpoint", "1", "--segment", "4")
     leader = cluster.leader()
     behind = next(node for node in cluster.nodes if node is not leader)
     behind.kill()
@@ -87,11 +94,9 @@ def snapshot_recovers(binary):
     drop_existing([behind.port])
     timed("a node has its snapshot although the first transfer went silent",
           lambda: "installed a snapshot" in behind.output())
-    namespace.drop()
-    cluster.kill()
 
 
-def names(binary, directory):
+def test_nodes_wait_for_names_and_try_all_their_addresses(binary, directory):
     namespace.own_file("/etc/nsswitch.conf", directory, "hosts: files\n")
     hosts = namespace.own_file("/etc/hosts", directory, "")
     namespace.own_file("/etc/host.conf", directory, "multi on\n")
@@ -108,7 +113,7 @@ def names(binary, directory):
         node.start()
     for node in nodes:
         wait_until(lambda: "the name 'one' cannot be resolved" in node.output(), 20, f"n{node.id} logs the name")
-    require(nodes[0].alive(), "a node waits for its own name")
+    assert nodes[0].alive(), "a node waits for its own name"
     namespace.drop("ip daddr 127.0.0.2", "ip daddr 127.0.0.3")
     for line in "127.0.0.1 one", "127.0.0.2 two", "127.0.0.3 two", "127.0.0.4 two":
         define(line)
@@ -123,19 +128,5 @@ def names(binary, directory):
     exposed.start()
     wait_until(lambda: "the name 'late' cannot be resolved" in exposed.output(), 20, "the node waits for its name")
     define("0.0.0.0 late")
-    require(exposed.process.wait(20) == 2 and "without a password" in exposed.output(),
-            f"a name that turns out not to be loopback needs a password: {exposed.output()}")
-
-
-def test(binary, arguments):
-    if why := namespace.enter():
-        return why
-    cluster = Cluster(binary, shards=16, flags=["--segment", "16"]).start()
-    peers_recover(cluster, int(arguments[0]) if arguments else 8)
-    dead_clients_leave(cluster.nodes[0])
-    cluster.kill()
-    snapshot_recovers(binary)
-    names(binary, harness.temporary_directory())
-
-
-harness.main(test, 220)
+    assert exposed.process.wait(20) == 2 and "without a password" in exposed.output(), (
+        f"a name that turns out not to be loopback needs a password: {exposed.output()}")

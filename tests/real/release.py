@@ -1,8 +1,6 @@
 """Makes a release twice, and uses its image and its archive where no other library than glibc exists.
 
-usage: release.py MNEME
-
-The image's file system is that bare root. No container engine runs: skopeo reads the image, and this script starts its
+The image's file system is that bare root. No container engine runs: skopeo reads the image, and the test starts its
 command with its user and variables.
 """
 
@@ -13,10 +11,12 @@ import shutil
 import subprocess
 from pathlib import Path
 
+import pytest
+
 import harness
-from harness import require, wait_until
-from support import namespace
+from harness import wait_until
 from support.certificates import Authority
+from support.s3_server import S3Server
 
 SOURCE = Path(__file__).resolve().parents[2]
 # The cluster cannot recover in time, so this seed fails in every build.
@@ -33,7 +33,7 @@ x-mneme: {duration: 2s}
 
 def output(*command: object, code: int = 0) -> str:
     done = harness.run([str(word) for word in command], 300)
-    require(done.returncode == code, f"{command}: exit code {done.returncode}: {done.stdout}{done.stderr}")
+    assert done.returncode == code, f"{command}: exit code {done.returncode}: {done.stdout}{done.stderr}"
     return done.stdout
 
 
@@ -66,22 +66,20 @@ class BareRoot:
 
 def make_release(binary: str) -> Path:
     folders = [Path(harness.temporary_directory()) for _ in range(2)]
-    os.environ["SOURCE_DATE_EPOCH"] = "1700000000"  # a copy without git would take the present time
     for folder, mask in zip(folders, (0o077, 0o022)):
-        os.umask(mask)
+        os.umask(mask)  # the test has a process of its own
         output(SOURCE / "script/release", binary, folder)
     first, second = ((folder / "SHA256SUMS").read_text() for folder in folders)
-    require(first == second, f"the same binary gives the same files:\n{first}{second}")
+    assert first == second, f"the same binary gives the same files:\n{first}{second}"
     checked = output("env", "-C", folders[0], "LC_ALL=C", "sha256sum", "--check", "SHA256SUMS")
-    require(checked.count(": OK") == 3, f"SHA256SUMS lists the three files: {checked}")
+    assert checked.count(": OK") == 3, f"SHA256SUMS lists the three files: {checked}"
     patterns = re.findall(r"mneme-\*[\w*.-]+", (SOURCE / ".github/workflows/release.yml").read_text())
-    require(patterns and all(len(list(folders[0].glob(pattern))) == 1 for pattern in patterns),
-            f"the workflow finds its files: {patterns}")
+    assert patterns and all(len(list(folders[0].glob(pattern))) == 1 for pattern in patterns), (
+        f"the workflow finds its files: {patterns}")
     return folders[0]
 
 
 def node_serves_tls_and_backs_up(root: BareRoot) -> None:
-    from s3_server import S3Server
     authority = Authority(root.path / "tmp")
     certificate, key = authority.issue("node")
     os.chmod(key, 0o644)
@@ -90,13 +88,13 @@ def node_serves_tls_and_backs_up(root: BareRoot) -> None:
     node = harness.start(root.command("MNEME_REQUIREPASS=sesame", *root.settings["Entrypoint"], *root.settings["Cmd"],
                                       *tls), log)
     wait_until(lambda: harness.listens(6399) or node.poll() is not None, 60, "the node listens")
-    require(node.poll() is None, f"the image's command runs a node: {log.read_text()}")
+    assert node.poll() is None, f"the image's command runs a node: {log.read_text()}"
     storage = S3Server()
     tool = ["MNEME_PASSWORD=sesame", *(f"{name}={value}" for name, value in storage.variables.items()), "mneme"]
     root.run(*tool, "cluster", "init", *tls)
-    require("OK" in root.run(*tool, "client", *tls, "SET", "k", "v"), "the node takes a write")
+    assert "OK" in root.run(*tool, "client", *tls, "SET", "k", "v"), "the node takes a write"
     root.run(*tool, "backup", "s3://bucket/nightly", *tls)
-    require(storage.objects, "the backup has reached S3")
+    assert storage.objects, "the backup has reached S3"
     harness.terminate_all([node], 30)
 
 
@@ -108,7 +106,7 @@ def guests_run(root: BareRoot, image: Path) -> None:
     (folder / "compose.yaml").write_text(COMPOSE.replace("VERSION", image.name.split("-")[1]))
     for scenario in "real-nodes", "/tmp/stack/compose.yaml":
         report = harness.as_json(root.run("mneme", "sim", scenario, "--seed", "1", "--json"))
-        require(report["passed"] == 1, f"{scenario} passes: {report}")
+        assert report["passed"] == 1, f"{scenario} passes: {report}"
 
 
 def archive_runs_anywhere(root: BareRoot, archive: Path, binary: str) -> None:
@@ -118,33 +116,35 @@ def archive_runs_anywhere(root: BareRoot, archive: Path, binary: str) -> None:
     output("tar", "-xzf", archive, "-C", folder, "--strip-components=1")
     (root.path / "usr/bin/mneme").symlink_to("/opt/any folder/bin/mneme")
     report = harness.as_json(root.run("mneme", "sim", "--seeds", "1..2", "--verify", "--json"))
-    require(report["passed"] == 2, f"two seeds pass: {report}")
+    assert report["passed"] == 2, f"two seeds pass: {report}"
     root.run("mneme", "sim", *FAILING, code=1)
     root.run("mneme", "replay", "cases/kv-7.case", code=1)
     root.run("mneme", "explain", "cases/kv-7.case", "--html", "/tmp/report.html", code=1)
-    require((root.path / "tmp/report.html").stat().st_size > 0, "explain writes its page")
+    assert (root.path / "tmp/report.html").stat().st_size > 0, "explain writes its page"
 
     program = folder / "bin/mneme"
     address = next(line.split()[0] for line in output("nm", program).splitlines() if line.endswith(" main"))
-    require("main.cc:" in output("addr2line", "-e", program, address), "the program has its line numbers")
+    assert "main.cc:" in output("addr2line", "-e", program, address), "the program has its line numbers"
     for library in "libssl.so.3", "libcurl.so.4":
         notices = list((folder / "share/doc/mneme/libraries").glob(f"{library.split('.')[0]}*.copyright"))
-        require((folder / "lib/mneme" / library).exists() and notices, f"the archive has {library} and its licence")
+        assert (folder / "lib/mneme" / library).exists() and notices, f"the archive has {library} and its licence"
     manual = folder / "share/doc/mneme"
     notices = output("python3", "-B", SOURCE / "script/notices.py", binary)
-    require(notices in (manual / "copyright").read_text(), "the archive has the notices of the code in the program")
+    assert notices in (manual / "copyright").read_text(), "the archive has the notices of the code in the program"
     for page in manual / "README.md", *manual.rglob("*.md"):
         for link in re.findall(r"\]\(([\w./-]+)[#)]", page.read_text()):
-            require((page.parent / link).exists(), f"the archive has {link}, to which {page.name} links")
+            assert (page.parent / link).exists(), f"the archive has {link}, to which {page.name} links"
     output(folder / "share/mneme/script/image", "--help")
 
 
-def test(binary: str, arguments: list[str]) -> str | None:
+@pytest.mark.namespace(all_users=True)
+@pytest.mark.timeout(1200)
+def test_the_release_is_reproducible_and_runs_in_a_bare_root(binary: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """One test, because each test with namespaces would have to make the release again."""
     for tool in "dpkg-shlibdeps", "patchelf", "skopeo", "openssl":
         if not shutil.which(tool):
-            return f"{tool} is not installed"
-    if why := namespace.enter(all_users=True):
-        return why
+            pytest.skip(f"{tool} is not installed")
+    monkeypatch.setenv("SOURCE_DATE_EPOCH", "1700000000")  # a copy without git would take the present time
     release = make_release(binary)
     [image], [archive] = release.glob("*-image-*.tar"), release.glob("*.tar.gz")
     root = BareRoot(image)
@@ -153,7 +153,3 @@ def test(binary: str, arguments: list[str]) -> str | None:
     if has_namespaces or os.environ.get("MNEME_TEST_GUESTS") == "required":
         guests_run(root, image)
     archive_runs_anywhere(root, archive, binary)
-    return None
-
-
-harness.main(test, 900)

@@ -1,7 +1,5 @@
 """Tests that replicas return while clients write, also on small disks, and that the operator sees it.
 
-usage: replica_catch_up.py MNEME [CASE...]
-
 The small disks are file systems in memory, in a mount namespace of the test.
 """
 import contextlib
@@ -12,11 +10,12 @@ import re
 import subprocess
 import threading
 import time
-import urllib.request
+
+import pytest
 
 import harness
-from harness import ErrorReply, eventually, require
-from support import namespace
+from harness import ErrorReply, eventually
+from support.admin import add_admin_ports, metric
 from support.text_clients import text_connection
 
 MB = 1 << 20
@@ -40,7 +39,7 @@ def fill(client, megabytes):
 
 @contextlib.contextmanager
 def repeatedly(step, pause):
-    """Calls step(number) in a thread. Its failure fails the case."""
+    """Calls step(number) in a thread. Its failure fails the test."""
     stops, failures = threading.Event(), []
 
     def run():
@@ -59,7 +58,7 @@ def repeatedly(step, pause):
     finally:
         stops.set()
         thread.join()
-    require(not failures, f"the load fails: {failures}")
+    assert not failures, f"the load fails: {failures}"
 
 
 def steady_writes(node, megabytes_per_second, keys):
@@ -75,17 +74,10 @@ def tool(cluster, node, *words, seconds=300):
     return harness.run([cluster.binary, "cluster", *words, "--node", node.address], seconds)
 
 
-def metric(node, name):
-    with urllib.request.urlopen(f"http://127.0.0.1:{node.admin}/metrics", timeout=30) as page:
-        return int(re.search(rf"^{name} (\d+)$", page.read().decode(), re.M)[1])
-
-
 def start(binary, flags=(), directory=None, **options):
     """Returns the cluster, the leader of its shard, and a follower."""
     cluster = harness.Cluster(binary, directory, flags=flags, **options)
-    for node, port in zip(cluster.nodes, harness.free_ports(len(cluster.nodes))):
-        node.admin = port
-        node.command += ["--admin", f"127.0.0.1:{port}"]
+    add_admin_ports(cluster.nodes)
     leader = cluster.start().leader()
     return cluster, leader, next(node for node in cluster.nodes if node is not leader)
 
@@ -98,7 +90,18 @@ def require_same_data(nodes):
     harness.wait_until(lambda: harness.replicas_agree(nodes), 60, "the replicas have the same data", 0.1)
 
 
-def returns_with_one_snapshot(binary, megabytes_per_second):
+def eventually_shown(cluster, node, pattern):
+    end = time.monotonic() + 60
+    while not re.search(pattern, " ".join((done := tool(cluster, node, "status")).stdout.split())):
+        assert time.monotonic() < end, f"status shows {pattern}: {done.stdout}"
+    return done
+
+
+@pytest.mark.parametrize("megabytes_per_second", [
+    pytest.param(2, id="slower-than-snapshots"),
+    pytest.param(10, id="faster-than-snapshots", marks=pytest.mark.nightly),
+])
+def test_a_follower_returns_with_one_snapshot_beside_writes(binary, megabytes_per_second):
     cluster, leader, follower = start(binary, SLOW)
     keys = fill(text_connection(leader.port), 30)
     follower.kill()
@@ -109,28 +112,13 @@ def returns_with_one_snapshot(binary, megabytes_per_second):
         seen = eventually_shown(cluster, leader, r"is catching up with shard 2: .* sent, .* to go")
         assert seen.returncode == 1, "the exit code of status during the transfer"
         require_healthy(cluster, leader)
-    assert metric(follower, "mneme_raft_snapshots_installed_total") == 1, "the snapshots of the follower"
-    assert metric(leader, "mneme_shards_underreplicated") == 0, "underreplicated shards in the end"
-    eventually(lambda: metric(leader, "mneme_retained_log_bytes"), lambda size: size == 0, "the retained log")
+    assert metric(follower.admin, "mneme_raft_snapshots_installed_total") == 1, "the snapshots of the follower"
+    assert metric(leader.admin, "mneme_shards_underreplicated") == 0, "underreplicated shards in the end"
+    eventually(lambda: metric(leader.admin, "mneme_retained_log_bytes"), lambda size: size == 0, "the retained log")
     require_same_data(cluster.nodes)
 
 
-def eventually_shown(cluster, node, pattern):
-    end = time.monotonic() + 60
-    while not re.search(pattern, " ".join((done := tool(cluster, node, "status")).stdout.split())):
-        require(time.monotonic() < end, f"status shows {pattern}: {done.stdout}")
-    return done
-
-
-def a_follower_returns_beside_writes(binary):
-    returns_with_one_snapshot(binary, 2)
-
-
-def a_follower_returns_beside_writes_faster_than_snapshots(binary):
-    returns_with_one_snapshot(binary, 10)
-
-
-def a_restarted_follower_needs_no_snapshot(binary):
+def test_a_restarted_follower_needs_no_snapshot(binary):
     cluster, leader, follower = start(binary, SLOW)
     keys = fill(text_connection(leader.port), 30)
     require_same_data(cluster.nodes)
@@ -138,10 +126,11 @@ def a_restarted_follower_needs_no_snapshot(binary):
     write(text_connection(leader.port), 10, keys)
     follower.started()
     require_same_data(cluster.nodes)
-    assert metric(follower, "mneme_raft_snapshots_installed_total") == 0, "the snapshots of the follower"
+    assert metric(follower.admin, "mneme_raft_snapshots_installed_total") == 0, "the snapshots of the follower"
 
 
-def the_advice_for_a_lost_node_works_beside_writes(binary):
+@pytest.mark.nightly
+def test_the_advice_for_a_lost_node_works_beside_writes(binary):
     cluster, leader, lost = start(binary, SLOW)
     keys = fill(text_connection(leader.port), 30)
     lost.kill()
@@ -150,34 +139,28 @@ def the_advice_for_a_lost_node_works_beside_writes(binary):
         new = harness.Node(binary, cluster.directory, 4, join=leader.address, flags=[*SLOW, "--no-balance"]).started()
         eventually_shown(cluster, leader, f"`mneme cluster replace n{lost.id}` recreates")
         done = tool(cluster, leader, "replace", f"n{lost.id}")
-        require(done.returncode == 0 and "3 replicas again" in done.stdout, f"the node is replaced: {done}")
+        assert done.returncode == 0 and "3 replicas again" in done.stdout, f"the node is replaced: {done}"
     require_healthy(cluster, leader)
     require_same_data([new, *(node for node in cluster.nodes if node is not lost)])
 
 
-def refused_writes_at_max_data_show(binary):
+def test_status_and_metrics_show_that_max_data_refuses_writes(binary):
     cluster, leader, _ = start(binary)
     client = text_connection(leader.port)
     fill(client, 2)
     client.call("CONFIG", "SET", "max-data", "1mb")
     eventually(lambda: client.attempt("SET", "more", "x"), lambda reply: isinstance(reply, ErrorReply), "a write")
     assert eventually_shown(cluster, leader, "exceeds max-data").returncode == 1, "the exit code of status"
-    assert metric(leader, "mneme_max_data_refusing") == 1, "the metric"
+    assert metric(leader.admin, "mneme_max_data_refusing") == 1, "the metric"
     client.call("FLUSHALL")
     require_healthy(cluster, leader)
 
 
-@contextlib.contextmanager
-def small_disks(binary, megabytes, flags=()):
+def start_on_small_disks(binary, small_disk, megabytes, flags=()):
     directory = harness.temporary_directory()
-    disks = [f"{directory}/n{number}" for number in (1, 2, 3)]
-    for disk in disks:
-        os.mkdir(disk)
-        subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={megabytes}m,mode=700", "none", disk], check=True)
-    try:
-        yield start(binary, flags, directory)
-    finally:
-        subprocess.run(["umount", "--lazy", *disks], check=True)
+    for number in 1, 2, 3:
+        os.chmod(small_disk(f"{directory}/n{number}", megabytes * MB), 0o700)
+    return start(binary, flags, directory)
 
 
 def overwrite_patiently(client, megabytes, keys):
@@ -189,57 +172,62 @@ def overwrite_patiently(client, megabytes, keys):
                 break
             time.sleep(0.1)
         else:
-            require(False, "the disk gets room for writes again")
+            pytest.fail("the disk gets room for writes again")
 
 
-def a_follower_returns_on_a_disk_without_room_for_two_states(binary):
+@pytest.mark.nightly
+@pytest.mark.namespace
+def test_a_follower_returns_on_a_disk_without_room_for_two_states(binary, small_disk):
     """Its vote then elects a leader, although the first one dies during the transfer."""
-    with small_disks(binary, 900, ["--snapshot-rate", "50mb"]) as (cluster, leader, follower):
-        keys = 440 * MB // VALUE_BYTES
-        overwrite_patiently(text_connection(leader.port), 440, keys)
-        require_same_data(cluster.nodes)
-        follower.terminate()
-        overwrite_patiently(text_connection(leader.port), 160, keys)
-        follower.start()
-        eventually(follower.output, lambda log: "dropping the stale files" in log, "the follower's log")
-        eventually_shown(cluster, leader, r"is catching up with shard 2: .* about \d+ s left")
-        assert metric(leader, "mneme_shards_underreplicated") == 1, "underreplicated shards"
-        leader.kill()
-        follower.kill()
-        follower.start()
-        other = next(node for node in cluster.nodes if node not in (leader, follower))
-        eventually(lambda: text_connection(other.port).attempt("SET", "after", "x"), lambda reply: reply == "OK",
-                   "a write", 120)
-        leader.started(120)
-        require_healthy(cluster, other)
-        require_same_data(cluster.nodes)
+    cluster, leader, follower = start_on_small_disks(binary, small_disk, 900, ["--snapshot-rate", "50mb"])
+    keys = 440 * MB // VALUE_BYTES
+    overwrite_patiently(text_connection(leader.port), 440, keys)
+    require_same_data(cluster.nodes)
+    follower.terminate()
+    overwrite_patiently(text_connection(leader.port), 160, keys)
+    follower.start()
+    eventually(follower.output, lambda log: "dropping the stale files" in log, "the follower's log")
+    eventually_shown(cluster, leader, r"is catching up with shard 2: .* about \d+ s left")
+    assert metric(leader.admin, "mneme_shards_underreplicated") == 1, "underreplicated shards"
+    leader.kill()
+    follower.kill()
+    follower.start()
+    other = next(node for node in cluster.nodes if node not in (leader, follower))
+    eventually(lambda: text_connection(other.port).attempt("SET", "after", "x"), lambda reply: reply == "OK",
+               "a write", 120)
+    leader.started(120)
+    require_healthy(cluster, other)
+    require_same_data(cluster.nodes)
 
 
-def briefly_filled_disks_evict_nothing(binary):
-    with small_disks(binary, 600) as (cluster, leader, _):
-        client = text_connection(leader.port)
-        client.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
-        fill(client, 50)
-        keys = client.call("DBSIZE")
-        for node in cluster.nodes[:2]:
-            subprocess.run(["dd", "if=/dev/zero", f"of={node.data}/ballast", "bs=1M"], capture_output=True)
-        for node in cluster.nodes[:2]:
-            eventually(lambda: node.info("storage")["disk_full"], lambda full: full == "1", "the full disk")
-        time.sleep(5)
-        for node in cluster.nodes[:2]:
-            os.remove(f"{node.data}/ballast")
-        eventually(lambda: client.attempt("SET", "key:0", "x"), lambda reply: reply == "OK", "a write")
-        assert client.call("DBSIZE") == keys, "the keys of the cache"
+@pytest.mark.nightly
+@pytest.mark.namespace
+def test_briefly_filled_disks_evict_nothing(binary, small_disk):
+    cluster, leader, _ = start_on_small_disks(binary, small_disk, 600)
+    client = text_connection(leader.port)
+    client.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
+    fill(client, 50)
+    keys = client.call("DBSIZE")
+    for node in cluster.nodes[:2]:
+        subprocess.run(["dd", "if=/dev/zero", f"of={node.data}/ballast", "bs=1M"], capture_output=True)
+    for node in cluster.nodes[:2]:
+        eventually(lambda: node.info("storage")["disk_full"], lambda full: full == "1", "the full disk")
+    time.sleep(5)
+    for node in cluster.nodes[:2]:
+        os.remove(f"{node.data}/ballast")
+    eventually(lambda: client.attempt("SET", "key:0", "x"), lambda reply: reply == "OK", "a write")
+    assert client.call("DBSIZE") == keys, "the keys of the cache"
 
 
 def reshards_beside(cluster, node, step, pause):
     with repeatedly(step, pause):
         done = tool(cluster, node, "reshard", "--shards", "3")
     print(f"  {done.stdout.strip()}")
-    require(done.returncode == 0 and "beginning again" not in done.stderr, f"the first attempt succeeds: {done}")
+    assert done.returncode == 0 and "beginning again" not in done.stderr, f"the first attempt succeeds: {done}"
 
 
-def a_reshard_succeeds_beside_a_million_jobs(binary):
+@pytest.mark.nightly
+def test_a_reshard_succeeds_beside_a_million_jobs(binary):
     cluster, leader, _ = start(binary)
     client = text_connection(leader.port)
     jobs = [f"{number:0100}" for number in range(1_000_000)]
@@ -254,10 +242,11 @@ def a_reshard_succeeds_beside_a_million_jobs(binary):
     reshards_beside(cluster, leader, move, 0.05)
     for begin in range(0, 1_000_000, 50_000):
         expected = jobs[len(jobs) - 1_000_000 + begin:][:50_000]
-        require(client.call("LRANGE", "queue", begin, begin + 49_999) == expected, f"the jobs from {begin} on")
+        assert client.call("LRANGE", "queue", begin, begin + 49_999) == expected, f"the jobs from {begin} on"
 
 
-def a_reshard_succeeds_beside_busy_values_of_500_mb(binary):
+@pytest.mark.nightly
+def test_a_reshard_succeeds_beside_busy_values_of_500_mb(binary):
     cluster, leader, _ = start(binary)
     client = text_connection(leader.port)
     count, filler = 500_000, "x" * 990
@@ -280,7 +269,8 @@ def a_reshard_succeeds_beside_busy_values_of_500_mb(binary):
                 == [f"{filler}{round}", str(round)]), f"element {number}"
 
 
-def three_nodes_grow_to_six_under_load(binary):
+@pytest.mark.nightly
+def test_three_nodes_grow_to_six_under_load(binary):
     """The steps of docs/store/OPERATING.md, with no flags."""
     cluster, leader, _ = start(binary)
     keys = fill(text_connection(leader.port), 300)
@@ -291,34 +281,9 @@ def three_nodes_grow_to_six_under_load(binary):
             assert tool(cluster, node, "init").returncode == 0, "the exit code of init"
         for step in ["reshard", "--shards", "6"], ["rebalance"]:
             done = tool(cluster, leader, *step)
-            require(done.returncode == 0, f"the step succeeds: {done}")
+            assert done.returncode == 0, f"the step succeeds: {done}"
         require_healthy(cluster, leader)
-    require(counted == list(range(1, len(counted) + 1)), "each write has taken effect once")
+    assert counted == list(range(1, len(counted) + 1)), "each write has taken effect once"
     assert text_connection(nodes[0].port).call("DBSIZE") == keys + 1, "the keys"
     shards = json.loads(tool(cluster, leader, "status", "--json").stdout)["shards"]
     assert len({shard["leader"] for shard in shards}) == 6, "the nodes that lead a shard"
-
-
-QUICK = [a_follower_returns_beside_writes, a_restarted_follower_needs_no_snapshot, refused_writes_at_max_data_show]
-WITH_DISKS = [a_follower_returns_on_a_disk_without_room_for_two_states, briefly_filled_disks_evict_nothing]
-SLOWER = [a_follower_returns_beside_writes_faster_than_snapshots, the_advice_for_a_lost_node_works_beside_writes,
-          *WITH_DISKS, a_reshard_succeeds_beside_a_million_jobs, a_reshard_succeeds_beside_busy_values_of_500_mb,
-          three_nodes_grow_to_six_under_load]
-
-
-def test(binary, arguments):
-    cases = SLOWER if arguments == ["--slow"] else select(QUICK + SLOWER, arguments) if arguments else QUICK
-    if set(cases) & set(WITH_DISKS) and (why := namespace.enter()):
-        return why
-    failed = []
-    for case in cases:
-        before = harness.mark()
-        if not passes(case.__name__, lambda: case(binary)):
-            failed.append(case.__name__)
-        harness.clean_up(before)
-    require(not failed, f"these cases have failed: {failed}")
-    return None
-
-
-if __name__ == "__main__":
-    harness.main(test, 1500)

@@ -1,22 +1,31 @@
-#!/usr/bin/env python3
 """Changes a value in the memory of one node, as faulty hardware would, and tests that its replica is set aside and
 restored. Without a majority, or during an upgrade, there is only the alert.
-
-usage: replica_divergence.py MNEME
 """
 import itertools
 import json
+import os
 import re
 import shutil
 from pathlib import Path
 
+import pytest
+
 import harness
-from harness import Cluster, Connection, require, wait_until
+from harness import Cluster, Connection, wait_until
 from support.admin import add_admin_ports, metric, overview
 from support.divergence import CHANGED, SECONDS, VALUE, change_memory, make_odd, read_locally, spoil_value, store_value
 
 QUICK = ["--election-timeout", "200", "--heartbeat", "40"]
 STOPPED = "on this node has stopped"
+
+
+@pytest.fixture(scope="module")
+def writable_memory():
+    child = harness.start(["sleep", "infinity"], os.devnull)
+    try:
+        open(f"/proc/{child.pid}/mem", "r+b").close()
+    except PermissionError:
+        pytest.skip("this machine does not let a process write to the memory of its child")
 
 
 def new_cluster(binary, *flags):
@@ -54,37 +63,37 @@ def save(node):
 
 
 def require_restored(cluster):
-    require(tool(cluster, cluster.nodes[0], "init", "--wait", "50s").returncode == 0, "all replicas vote again")
+    assert tool(cluster, cluster.nodes[0], "init", "--wait", "50s").returncode == 0, "all replicas vote again"
     wait_until(lambda: harness.replicas_agree(cluster.nodes), SECONDS, "all replicas have the same data")
     for node in cluster.nodes:
         wait_until(lambda: not any("group" in one for one in status(cluster, node)["sick"]), SECONDS, "the alarm ends")
 
 
-def follower_is_restored(binary):
+def test_a_follower_is_set_aside_and_restored(binary, writable_memory):
     cluster = new_cluster(binary).start()
     leader = cluster.leader()
     odd = next(node for node in cluster.nodes if node is not leader)
     client = Connection(leader.port)
     wait_until(lambda: client.ask("INCR", "load") and metric(odd.admin, "mneme_digest_comparisons_total") >= 4,
                SECONDS, "replicas are compared under load")
-    require(not any("differ" in node.whole_output() for node in cluster.nodes), "equal replicas raise no alarm")
+    assert not any("differ" in node.whole_output() for node in cluster.nodes), "equal replicas raise no alarm"
     make_odd(leader, odd)
     wait_until(lambda: client.ask("INCR", "load") and set_aside(odd) == 1, SECONDS, "the replica stops, under load")
-    require(CHANGED not in read_locally(odd), "the node no longer serves the wrong value")
+    assert CHANGED not in read_locally(odd), "the node no longer serves the wrong value"
     require_restored(cluster)
-    require(harness.bulk(read_locally(odd)) == VALUE + b"!", "the node has the majority's value")
-    require([node for node in cluster.nodes if set_aside(node)] == [odd], "no other replica was set aside")
+    assert harness.bulk(read_locally(odd)) == VALUE + b"!", "the node has the majority's value"
+    assert [node for node in cluster.nodes if set_aside(node)] == [odd], "no other replica was set aside"
 
     wait_until(lambda: metric(odd.admin, "mneme_set_aside_bytes") > 0, SECONDS, "the files are kept")
     [folder] = folders(odd)
     entries = "".join(harness.run([binary, "inspect", "file", "--entries", file]).stdout
                       for file in folder.glob("group-*"))
-    require(CHANGED.decode() in entries, f"the kept files have the wrong value: {entries}")
-    require("2 keys" in harness.run([binary, "inspect", "manifest", folder / "manifest"]).stdout, "and a manifest")
+    assert CHANGED.decode() in entries, f"the kept files have the wrong value: {entries}"
+    assert "2 keys" in harness.run([binary, "inspect", "manifest", folder / "manifest"]).stdout, "and a manifest"
     note = f"n{odd.id} has stopped its replica of shard 2"
     wait_until(lambda: note in str(overview(leader)["wrong"]), SECONDS, "the status page says what has happened")
     odd.terminate()
-    require("set-aside" not in harness.require_intact(binary, odd.data), "verify knows the folder")
+    assert "set-aside" not in harness.require_intact(binary, odd.data), "verify knows the folder"
     odd.started()
     wait_until(lambda: f"remove set-aside/{folder.name}" in str(status(cluster, leader)["wrong"]), SECONDS,
                "status names the folder, also after a restart")
@@ -92,7 +101,6 @@ def follower_is_restored(binary):
     shutil.rmtree(folder)
     wait_until(lambda: metric(odd.admin, "mneme_set_aside_bytes") == 0 and note not in str(status(cluster, leader)),
                SECONDS, "removing the folder clears the note")
-    cluster.kill()
 
 
 def pin_for_backup(cluster, node):
@@ -100,11 +108,11 @@ def pin_for_backup(cluster, node):
     backup, name = Connection(node.port), status(cluster, node)["cluster"]
     begun = wait_until(lambda: re.findall(rb"\n:(\d+)", backup.ask("MNEME.BACKUP", "BEGIN", name, 0)), SECONDS, "BEGIN")
     wait_until(lambda: re.match(rb"\$\d", backup.ask("MNEME.BACKUP", "PIN", *begun)), SECONDS, "PIN")
-    require(backup.ask("MNEME.BACKUP", "READ", 0, 0, 1).startswith(b"$1"), "the backup reads a file")
+    assert backup.ask("MNEME.BACKUP", "READ", 0, 0, 1).startswith(b"$1"), "the backup reads a file"
     return backup
 
 
-def leader_waits_for_a_majority_and_stays_out_after_a_crash(binary):
+def test_a_leader_waits_for_a_majority_and_stays_out_after_a_crash(binary, writable_memory):
     cluster = new_cluster(binary).start()
     odd, second, third = cluster.nodes
     store_value(odd, cluster.nodes)
@@ -116,8 +124,8 @@ def leader_waits_for_a_majority_and_stays_out_after_a_crash(binary):
         wait_until(lambda: metric(node.admin, 'mneme_digest_mismatches{peer="1"}') == 1, SECONDS, "the alert begins")
     compare_again(odd)
     done = tool(cluster, second, "status")
-    require(done.returncode == 1 and "no majority shows" in " ".join(done.stdout.split()), f"status says why: {done}")
-    require(not set_aside(odd) and not set_aside(second), "one replica does not outvote another")
+    assert done.returncode == 1 and "no majority shows" in " ".join(done.stdout.split()), f"status says why: {done}"
+    assert not set_aside(odd) and not set_aside(second), "one replica does not outvote another"
 
     backup = pin_for_backup(cluster, odd)
     wait_until(lambda: cluster.leader() is odd or tool(cluster, odd, "transfer", "2", "1").returncode == 0, SECONDS,
@@ -132,19 +140,18 @@ def leader_waits_for_a_majority_and_stays_out_after_a_crash(binary):
 
     wait_until(write_until_stopped, SECONDS, "with the third replica, a majority outvotes the leader")
     reply = backup.ask("MNEME.BACKUP", "READ", 0, 0, 1)
-    require(reply.startswith(b"-TRYAGAIN") and b"differs" in reply, f"the backup gets no more of its files: {reply}")
+    assert reply.startswith(b"-TRYAGAIN") and b"differs" in reply, f"the backup gets no more of its files: {reply}"
     odd.kill()
     wait_until(lambda: VALUE in client.ask("GET", "key"), SECONDS, "the others serve")
     odd.started()
-    require(CHANGED not in read_locally(odd), "a restart does not bring the wrong value back")
+    assert CHANGED not in read_locally(odd), "a restart does not bring the wrong value back"
     require_restored(cluster)
-    require(not any(map(set_aside, cluster.nodes)), "nothing was left to set aside")
-    stored = set(map(int, re.findall(rb"\n(\d+)\r", Connection(odd.port).ask("SMEMBERS", "written"))))
-    require(acknowledged and acknowledged <= stored, f"no acknowledged write is lost: {acknowledged - stored}")
-    cluster.kill()
+    assert not any(map(set_aside, cluster.nodes)), "nothing was left to set aside"
+    stored = set(map(int, odd.connect().call("SMEMBERS", "written")))
+    assert acknowledged and acknowledged <= stored, f"no acknowledged write is lost: {acknowledged - stored}"
 
 
-def upgrade_has_only_the_alert(binary):
+def test_an_upgrade_has_only_the_alert(binary, writable_memory):
     old_version = harness.CLUSTER_VERSION - 1
     cluster = new_cluster(binary, "--cluster-version", str(old_version)).start(old_version)
     first, _, odd = cluster.nodes
@@ -154,11 +161,11 @@ def upgrade_has_only_the_alert(binary):
         wait_until(lambda: metric(node.admin, 'mneme_digest_mismatches{peer="3"}') == 1 and "the data on n3 is" in
                    node.whole_output(), SECONDS, f"the metrics and the log of node {node.id} name the odd replica")
     compare_again(odd)
-    require(tool(cluster, first, "status").returncode == 1, "status ends with 1")
+    assert tool(cluster, first, "status").returncode == 1, "status ends with 1"
     for told in status(cluster, first), overview(first):
-        require([one for one in told["sick"] if "group" in one] == [{"state": "data_differs", "node": 3, "group": 2}]
-                and "not repaired during an upgrade" in str(told["wrong"]), f"status names the replica: {told}")
-    require(not set_aside(odd) and not folders(odd), "the replica stays")
+        assert ([one for one in told["sick"] if "group" in one] == [{"state": "data_differs", "node": 3, "group": 2}]
+                and "not repaired during an upgrade" in str(told["wrong"])), f"status names the replica: {told}"
+    assert not set_aside(odd) and not folders(odd), "the replica stays"
 
     for node in cluster.nodes:
         node.terminate()
@@ -166,10 +173,9 @@ def upgrade_has_only_the_alert(binary):
         node.started()
     wait_until(lambda: set_aside(odd) == 1, SECONDS, "the replica is set aside when the upgrade is over")
     require_restored(cluster)
-    cluster.kill()
 
 
-def shard_map_is_restored(binary):
+def test_the_shard_map_is_restored(binary, writable_memory):
     cluster = new_cluster(binary)
     first, _, odd = cluster.nodes
     first.command += ["--rack", VALUE.decode()]
@@ -180,17 +186,16 @@ def shard_map_is_restored(binary):
 
     wait_until(lambda: VALUE in map_of(odd) and harness.replicas_agree(cluster.nodes), SECONDS, "the map has the rack")
     change_memory(odd)
-    require(CHANGED in map_of(odd), "the node has another shard map")
+    assert CHANGED in map_of(odd), "the node has another shard map"
     wait_until(lambda: tool(cluster, first, "copies", "2").returncode == 0, SECONDS, "the map changes")
     wait_until(lambda: f"the replica of the shard map {STOPPED}" in odd.whole_output(), SECONDS, "the replica stops")
     require_restored(cluster)
     wait_until(lambda: VALUE in map_of(odd) and VALUE in Path(odd.data, "map").read_bytes(), SECONDS,
                "the node's copy of the map is right again")
-    cluster.kill()
 
 
-def kept_files_are_bounded(binary):
-    node = harness.Node(binary, harness.temporary_directory(), flags=QUICK).started()
+def test_the_kept_files_are_bounded(start_node):
+    node = start_node(*QUICK)
     node.terminate()
     names = [f"{number}-group-2-index-9" for number in range(1, 11)]
     for name in *names, "notes":
@@ -204,18 +209,3 @@ def kept_files_are_bounded(binary):
     node.started()
     wait_until(lambda: {one.name for one in folders(node)} == {*names[5:], "notes"}, SECONDS,
                "the folders take no more than the disk has free")
-
-
-def test(binary, _arguments):
-    kept_files_are_bounded(binary)
-    try:
-        follower_is_restored(binary)
-    except PermissionError:
-        return "this machine does not let a process write to the memory of its child"
-    leader_waits_for_a_majority_and_stays_out_after_a_crash(binary)
-    upgrade_has_only_the_alert(binary)
-    shard_map_is_restored(binary)
-
-
-if __name__ == "__main__":
-    harness.main(test, 300)

@@ -1,21 +1,21 @@
-#!/usr/bin/python3
 """Tests that three nodes go on serving while one has syncs that hang, a full disk, or a link that fails one way.
 
-    tests/real/sick_node.py MNEME [--json] [CASE...]
-
-Prints the seconds from the fault until all healthy nodes serve all shards; with --json as one object, by case. No time
-fails the test: tests/unit/node/sickness_test.cc holds the nodes to seconds, in virtual time.
+Prints the seconds from the fault until all healthy nodes serve all shards. No time fails a test:
+tests/unit/node/sickness_test.cc holds the nodes to seconds, in virtual time.
 """
 
-import json
 import os
 
+import pytest
+
 import harness
-from harness import require, wait_until
-from support import namespace, sickness
+from harness import wait_until
+from support import sickness
 from support.sickness import OK, PATIENCE, Ward
 
 SMALL = ["--segment", "2", "--checkpoint", "4", "--max-memory", "200mb"]
+
+pytestmark = pytest.mark.namespace
 
 
 def write_much(node, mebibytes):
@@ -29,8 +29,11 @@ def require_recovery(ward):
     wait_until(lambda: harness.replicas_agree(ward.nodes), PATIENCE, "all replicas have caught up")
 
 
-def syncs_hang(binary, io):
-    with Ward(binary, harness.temporary_directory(), lambda _: [*SMALL, "--io", io]) as ward:
+@pytest.mark.parametrize("io", ["thread", "blocking", "adaptive"])
+def test_the_others_serve_while_the_syncs_of_a_node_hang(binary, directory, io):
+    if why := sickness.why_strace_fails():
+        pytest.skip(why)
+    with Ward(binary, directory, lambda _: [*SMALL, "--io", io]) as ward:
         sick = ward.busiest_leader()
         with sickness.hung_syncs(ward, sick) as healthy:
             wait_until(lambda: not sick.serves(0.2), PATIENCE, "a sync hangs")
@@ -39,16 +42,16 @@ def syncs_hang(binary, io):
             before = sick.resident_kib()
             write_much(healthy[0], 64)
             growth = sick.resident_kib() - before
-            require(growth < 48 << 10, f"the sick node grows by {growth} KiB while the others take 64 MiB")
+            assert growth < 48 << 10, f"the sick node grows by {growth} KiB while the others take 64 MiB"
             if io != "blocking":
-                require(sick.readiness().startswith("disk stalled"), f"/readyz says {sick.readiness()!r}")
-                require(not sick.led_groups(), "the sick node leads nothing")
+                assert sick.readiness().startswith("disk stalled"), f"/readyz says {sick.readiness()!r}"
+                assert not sick.led_groups(), "the sick node leads nothing"
         require_recovery(ward)
-    return seconds
+    print(f"{seconds:.1f} s until service")
 
 
-def disk_is_full(binary):
-    with Ward(binary, harness.temporary_directory(), lambda _: SMALL) as ward:
+def test_the_others_serve_while_the_disk_of_a_node_is_full(binary, directory):
+    with Ward(binary, directory, lambda _: SMALL) as ward:
         sick = ward.busiest_leader()
         with sickness.full_disk(ward, sick) as healthy:
             wait_until(lambda: sick.info("storage").get("disk_full") == "1", PATIENCE, "the node notices")
@@ -69,13 +72,13 @@ def disk_is_full(binary):
         with sickness.full_disk(ward, sick):
             wait_until(lambda: sick.info("storage").get("disk_full") == "1", PATIENCE, "the node notices")
             done = harness.run([binary, "cluster", "drain", f"n{sick.id}", "--node", healthy[0].address], 2 * PATIENCE)
-            require(done.returncode == 0, f"the full node is drained: {done.stdout}{done.stderr}")
+            assert done.returncode == 0, f"the full node is drained: {done.stdout}{done.stderr}"
         spare.kill()
-    return seconds
+    print(f"{seconds:.1f} s until service")
 
 
-def link_fails(binary):
-    with Ward(binary, harness.temporary_directory(), lambda _: SMALL) as ward:
+def test_all_nodes_serve_while_a_link_fails_one_way(binary, directory):
+    with Ward(binary, directory, lambda _: SMALL) as ward:
         sender = ward.busiest_leader()
         third = ward.nodes[(sender.id + 1) % 3]
         with sickness.one_way(ward, sender) as healthy:
@@ -83,31 +86,4 @@ def link_fails(binary):
             wait_until(lambda: len(third.led_groups()) == 5, PATIENCE, "the node that both reach leads all groups")
             ward.wait_until_healthy()
         require_recovery(ward)
-    return seconds
-
-
-# Each takes the binary, and returns the seconds until service.
-CASES = {
-    "hung-syncs-thread": lambda binary: syncs_hang(binary, "thread"),
-    "hung-syncs-blocking": lambda binary: syncs_hang(binary, "blocking"),
-    "hung-syncs": lambda binary: syncs_hang(binary, "adaptive"),
-    "full-disk": disk_is_full,
-    "one-way": link_fails,
-}
-
-
-def test(binary, arguments):
-    if why := namespace.enter() or sickness.why_strace_fails():
-        return why
-    seconds = {}
-    for name in [word for word in arguments if word != "--json"] or CASES:
-        seconds[name] = round(CASES[name](binary), 2)
-        if "--json" not in arguments:
-            print(f"{seconds[name]:5.1f} s until service: {name}", flush=True)
-    if "--json" in arguments:
-        print(json.dumps(seconds), flush=True)
-    return None
-
-
-if __name__ == "__main__":
-    harness.main(test, 230)
+    print(f"{seconds:.1f} s until service")

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Makes nodes sick, and tests that `cluster status`, the status page's data and a metric name each state.
 
-usage: sick_states.py MNEME [FOLDER]     with FOLDER, saves a screenshot of the status page in each state there
+--keep=FOLDER saves a screenshot of the status page in each state there.
 """
 import contextlib
 import json
@@ -9,9 +8,11 @@ import signal
 import sys
 from pathlib import Path
 
+import pytest
+
 import harness
-from harness import require, wait_until
-from support import namespace, sickness
+from harness import wait_until
+from support import sickness
 from support.admin import get
 from support.sickness import ADMIN_PORT, PATIENCE, Ward
 
@@ -66,23 +67,19 @@ def save_screenshot(ward, path):
         browser.open(f"http://{ward.nodes[2].host.address}:{ADMIN_PORT}/")
         wait_until(lambda: browser.evaluate("document.querySelector('#badge').textContent") == "DEGRADED", PATIENCE,
                    "the page shows a problem")
-        require(not browser.errors, f"the page has errors: {browser.errors}")
+        assert not browser.errors, f"the page has errors: {browser.errors}"
         path.write_bytes(browser.screenshot())
 
 
-def test(binary, arguments):
-    if why := namespace.enter() or sickness.why_strace_fails():
-        return why
+@pytest.mark.namespace
+@pytest.mark.parametrize("means, number, state, words", CASES, ids=[state for _, _, state, _ in CASES])
+def test_the_status_the_page_and_a_metric_name_the_state(binary, directory, option, means, number, state, words):
+    if why := sickness.why_strace_fails():
+        pytest.skip(why)
     flags = ["--io", "thread", "--segment", "2", "--checkpoint", "4"]
-    with Ward(binary, harness.temporary_directory(), lambda _: flags) as ward:
-        for means, number, state, words in CASES:
-            sick = ward.nodes[number - 1]
-            with means(ward, sick):
-                require_named(ward, sick, state, words)
-                if arguments:
-                    save_screenshot(ward, Path(arguments[0], f"{state}.png"))
-    return None
-
-
-if __name__ == "__main__":
-    harness.main(test, 230)
+    with Ward(binary, directory, lambda _: flags) as ward:
+        sick = ward.nodes[number - 1]
+        with means(ward, sick):
+            require_named(ward, sick, state, words)
+            if screenshots := option("keep"):
+                save_screenshot(ward, Path(screenshots, f"{state}.png"))

@@ -1,8 +1,6 @@
 """The life of the StatefulSet in docs/deploy/kubernetes.yaml, with processes in network namespaces for pods.
 
-usage: stateful_set.py MNEME
-
-Arguments, variables, volumes, names and probes come from the manifest. This script plays the kubelet and the cluster's
+Arguments, variables, volumes, names and probes come from the manifest. The test plays the kubelet and the cluster's
 DNS, which is a hosts file. Every start of a pod gives it a new address, and its old address goes silent.
 kubernetes_updates.py tests what the controllers do with the manifest.
 """
@@ -15,11 +13,13 @@ import re
 import shutil
 from pathlib import Path
 
-import yaml
+import pytest
 
 import harness
-from harness import Connection, require, wait_until
+from harness import Connection, wait_until
 from support import namespace
+
+yaml = pytest.importorskip("yaml")
 
 MANIFEST = list(yaml.safe_load_all((Path(__file__).parents[2] / "docs/deploy/kubernetes.yaml").read_text()))
 SET = next(one for one in MANIFEST if one["kind"] == "StatefulSet")
@@ -81,7 +81,7 @@ class Pod:
         return (self.root / "log").read_text()
 
     def passes(self, probe):
-        require(self.process.poll() is None, f"{self.name} has ended: {self.log()}")
+        assert self.process.poll() is None, f"{self.name} has ended: {self.log()}"
         get = CONTAINER[probe]["httpGet"]
         connection = http.client.HTTPConnection(self.host.address, PORTS[get["port"]], timeout=10)
         with contextlib.closing(connection), contextlib.suppress(OSError):
@@ -91,7 +91,7 @@ class Pod:
 
     def require_waiting(self):
         wait_until(lambda: "waiting for" in self.log(), SECONDS, f"{self.name} says for whom it waits")
-        require(self.passes("livenessProbe") and not self.passes("readinessProbe"), f"{self.name} is only alive")
+        assert self.passes("livenessProbe") and not self.passes("readinessProbe"), f"{self.name} is only alive"
 
     def ask(self, *words):
         with contextlib.closing(Connection(PORTS["resp"], host=self.host.address)) as connection:
@@ -116,59 +116,59 @@ def wait_for_members(pods, ids):
         wait_until(lambda: {node["id"]: node["state"] for node in pod.map()["nodes"] if node["state"] != "removed"}
                    == dict.fromkeys(ids, "up"), SECONDS, f"{pod.name} knows the nodes {ids}")
     clusters = {pod.map()["cluster"] for pod in pods}
-    require(len(clusters) == 1, f"the pods are in one cluster: {clusters}")
+    assert len(clusters) == 1, f"the pods are in one cluster: {clusters}"
     return clusters.pop()
 
 
-def mistakes_are_named(binary):
+@pytest.fixture
+def hosts(directory):
+    """The path of the hosts file, which is the only source of names."""
+    namespace.own_file("/etc/nsswitch.conf", directory, "hosts: files\n")
+    return namespace.own_file("/etc/hosts", directory, "")
+
+
+@pytest.mark.namespace
+def test_mistakes_with_founders_are_named(binary, hosts):
     own = "--advertise=127.0.0.1:1"
     for flags, cause in (("--founders=a:1", "needs --advertise"), (f"{own} --founders=a:1,a:1", "a:1 twice"),
                          (f"{own} --founders=a:1,,b:1", "empty entry"), (f"{own} --founders=0.0.0.0:1", "connect"),
                          (f"{own} --founders=a:1 --id=1", "--id"), (f"{own} --founders=a:1 --no-balance", "repair"),
                          (f"{own} --founders=a:1 --copies=2", "add nodes to --founders")):
         done = harness.run([binary, "node", *flags.split()], cwd=harness.temporary_directory())
-        require(done.returncode == 2 and cause in done.stderr, f"{flags}: {done.stderr}")
+        assert done.returncode == 2 and cause in done.stderr, f"{flags}: {done.stderr}"
 
 
-def the_budget_follows_the_control_group(binary):
-    for files, mib in (({"memory.max": 600 << 20, "memory.high": "max"}, 600),
-                       ({"memory.max": 600 << 20, "memory.high": 400 << 20}, 400)):
-        group = Path(harness.temporary_directory())
-        (group / "memory").symlink_to(".")  # where version 1 of cgroups has the files
-        for name, value in files.items():
-            (group / name).write_text(f"{value}\n")
-        wrapper = ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /sys/fs/cgroup && exec "$@"', group]
-        node = harness.Node(binary, harness.temporary_directory(), wrapper=wrapper).started()
-        require(int(node.info("memory")["maxmemory"]) == (mib << 20) // 100 * 45, f"the default ignores {files}")
-        node.kill()
+@pytest.mark.namespace
+@pytest.mark.parametrize("high, mib", [("max", 600), (400 << 20, 400)], ids=["memory.max", "memory.high"])
+def test_the_default_budget_follows_the_control_group(start_node, directory, high, mib):
+    group = Path(directory)
+    (group / "memory").symlink_to(".")  # where version 1 of cgroups has the files
+    (group / "memory.max").write_text(f"{600 << 20}\n")
+    (group / "memory.high").write_text(f"{high}\n")
+    wrapper = ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /sys/fs/cgroup && exec "$@"', group]
+    node = start_node(wrapper=wrapper)
+    assert int(node.info("memory")["maxmemory"]) == (mib << 20) // 100 * 45
 
 
-def a_new_cluster_has_one_shard(binary, hosts):
+def test_the_manifest_starts_all_pods_at_once_and_replaces_none_by_itself():
+    service = next(one for one in MANIFEST if one["metadata"]["name"] == SET["spec"]["serviceName"])
+    assert service["spec"]["publishNotReadyAddresses"] and SET["spec"]["podManagementPolicy"] == "Parallel", (
+        "pods start and get names before any is ready, as they do here")
+    assert SET["spec"]["updateStrategy"]["type"] == "OnDelete", "no rolling update can take the majority"
+
+
+@pytest.mark.namespace
+def test_a_new_cluster_has_one_shard(binary, hosts):
     pods = [Pod(binary, ordinal) for ordinal in range(SET["spec"]["replicas"])]
     for pod in pods:
         pod.start()
     publish(hosts, pods)
     wait_for_members(pods, [1, 2, 3])
-    require(len(pods[0].map()["shards"]) == 2, "there is one shard beside the shard map")
-    for pod in pods:
-        pod.vanish()
-    publish(hosts, [])
+    assert len(pods[0].map()["shards"]) == 2, "there is one shard beside the shard map"
 
 
-def test(binary, arguments):
-    if why := namespace.enter():
-        return why
-    directory = harness.temporary_directory()
-    namespace.own_file("/etc/nsswitch.conf", directory, "hosts: files\n")
-    hosts = namespace.own_file("/etc/hosts", directory, "")
-    mistakes_are_named(binary)
-    the_budget_follows_the_control_group(binary)
-    service = next(one for one in MANIFEST if one["metadata"]["name"] == SET["spec"]["serviceName"])
-    require(service["spec"]["publishNotReadyAddresses"] and SET["spec"]["podManagementPolicy"] == "Parallel",
-            "pods start and get names before any is ready, as they do here")
-    require(SET["spec"]["updateStrategy"]["type"] == "OnDelete", "no rolling update can take the majority")
-    a_new_cluster_has_one_shard(binary, hosts)
-
+@pytest.mark.namespace
+def test_the_keys_survive_the_loss_of_all_pods_and_one_volume_and_scaling(binary, hosts):
     # This cluster is founded with 16 shards, as earlier releases did by default, and keeps them without the flag.
     pods = [Pod(binary, ordinal) for ordinal in range(SET["spec"]["replicas"])]
     for count, pod in enumerate(pods, 1):
@@ -188,22 +188,19 @@ def test(binary, arguments):
     for pod in pods[1:]:
         pod.start()
     publish(hosts, pods)
-    require(wait_for_members(pods, [2, 3, 4]) == cluster, "pod 0 has replaced node 1 in the same cluster")
-    require(len(pods[0].map()["shards"]) == 17, "the cluster keeps its shards")
+    assert wait_for_members(pods, [2, 3, 4]) == cluster, "pod 0 has replaced node 1 in the same cluster"
+    assert len(pods[0].map()["shards"]) == 17, "the cluster keeps its shards"
 
     # Scaling up, and down as the manual describes it.
     pods.append(Pod(binary, len(pods)))
     pods[-1].start()
     publish(hosts, pods)
-    require(wait_for_members(pods, [2, 3, 4, 5]) == cluster, "a further pod has joined")
+    assert wait_for_members(pods, [2, 3, 4, 5]) == cluster, "a further pod has joined"
     removed = pods[0].exec("cluster", "remove", "5")
-    require(removed.returncode == 0, f"cluster remove: {removed.stderr}")
+    assert removed.returncode == 0, f"cluster remove: {removed.stderr}"
     pods.pop().vanish()
 
     pods[1].process.terminate()
-    require(pods[1].process.wait(SECONDS) == 0, "a pod ends in good order")
+    assert pods[1].process.wait(SECONDS) == 0, "a pod ends in good order"
     wait_until(lambda: pods[0].ask("MGET", *KEYS) == harness.request(*KEYS), SECONDS,
                "all keys are there, by a majority that needs the new pod 0")
-
-
-harness.main(test, 220)

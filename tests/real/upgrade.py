@@ -1,21 +1,18 @@
 """Upgrades a cluster node by node while the simulator's clients work, takes the upgrade back, and then completes it.
 
-usage: upgrade.py MNEME [--old BINARY]
-
-The cluster begins with the previous cluster version. BINARY is a release of that version. Without it,
+The cluster begins with the previous cluster version. --old=BINARY names a release of that version. Without it,
 `mneme node --cluster-version` plays that release.
 """
 
-import argparse
 import collections
 from pathlib import Path
 
 import harness
-from harness import CLUSTER_VERSION, Cluster, Connection, require, wait_until
-from support.workloads import PATIENCE, Clients, program_beside
+from harness import CLUSTER_VERSION, Cluster, Connection, wait_until
+from support.exit_codes import CONFIGURATION
+from support.workloads import PATIENCE, Clients
 
-CONFIGURATION = 78
-SECONDS = 230
+SECONDS = 230  # after which the clients stop by themselves
 OLD_VERSION = CLUSTER_VERSION - 1
 # Stores what scripts can see of the release, so the replicas' digests differ unless all releases show the same.
 INQUISITIVE_SCRIPT = """
@@ -64,7 +61,7 @@ def ask(node, *words):
 
 def grow_large_values(node):
     reply = ask(node, "EVAL", LARGE_VALUES, 1, "{large}count", 300)
-    require(reply == b":1\r\n", f"the large values are not whole at node {node.id}: {reply}")
+    assert reply == b":1\r\n", f"the large values are not whole at node {node.id}: {reply}"
 
 
 def listen(node):
@@ -76,29 +73,29 @@ def listen(node):
 def add_books(node):
     reply = ask(node, "FT.CREATE", "books", "ON", "JSON", "PREFIX", 1, "book:", "SCHEMA",
                 "$.title", "AS", "title", "TEXT", "$.n", "AS", "n", "NUMERIC")
-    require(reply == b"+OK\r\n", f"the index is created: {reply}")
+    assert reply == b"+OK\r\n", f"the index is created: {reply}"
     for n in range(BOOKS):
         ask(node, "JSON.SET", f"book:{n}", "$", f'{{"title":"running foxes","n":{n}}}')
 
 
 def search_books(node):
     reply = ask(node, "FT.SEARCH", "books", "fox", "SORTBY", "n", "LIMIT", 4, 1, "RETURN", 1, "n")
-    require(reply == b"*3\r\n:%d\r\n$6\r\nbook:4\r\n*2\r\n$1\r\nn\r\n$1\r\n4\r\n" % BOOKS,
-            f"node {node.id} answers the search with {reply}")
+    assert reply == b"*3\r\n:%d\r\n$6\r\nbook:4\r\n*2\r\n$1\r\nn\r\n$1\r\n4\r\n" % BOOKS, (
+        f"node {node.id} answers the search with {reply}")
 
 
 def use_documents_of_version_6(node):
     search_books(node)
     reply = ask(node, "EVAL", FILTERING_SCRIPT, 1, "filtered")
-    require(harness.bulk(reply) == b'{"notes":[],"names":[]}',
-            f"filters through node {node.id} have the old version: {reply}")
+    assert harness.bulk(reply) == b'{"notes":[],"names":[]}', (
+        f"filters through node {node.id} have the old version: {reply}")
     # Over several shards a script runs once, outside the log, so its count depends on the releases that answer.
     reply = ask(node, "EVAL", COUNT_DOCUMENTS, 1, "counts")
-    require(reply.startswith(b":"), f"node {node.id} answers the script that scans with {reply}")
+    assert reply.startswith(b":"), f"node {node.id} answers the script that scans with {reply}"
 
 
 class Upgrade:
-    def __init__(self, binary, old):
+    def __init__(self, binary, clients_program, old):
         directory = harness.temporary_directory()
         self.binary = binary
         self.cluster = Cluster(binary, directory, shards=3, flags=["--segment", "2", "--checkpoint", "1"])
@@ -109,14 +106,14 @@ class Upgrade:
         self.cluster.start(OLD_VERSION)
         addresses = [f"127.0.0.1:{node.port}" for node in self.nodes]
         add_books(self.nodes[0])
-        self.clients = Clients(program_beside(binary), directory, 1, SECONDS, addresses, [])
+        self.clients = Clients(clients_program, directory, 1, SECONDS, addresses, [])
 
     def install(self, node, release):
         node.command = [release.binary, *self.arguments[node], *release.flags]
 
     def stop(self, node):
         wait_until(self.clients.progress(), PATIENCE, "the clients make progress")
-        require(node.terminate(PATIENCE) == 0, f"SIGTERM ends node {node.id}: {node.output()}")
+        assert node.terminate(PATIENCE) == 0, f"SIGTERM ends node {node.id}: {node.output()}"
 
     def restart(self, node, release):
         self.stop(node)
@@ -126,10 +123,10 @@ class Upgrade:
     def require_old_version(self):
         self.cluster.wait_for_version(OLD_VERSION)  # a node may start with an older copy of the shard map
         for node in self.nodes:
-            require(int(node.info()["cluster_version"]) <= OLD_VERSION, f"the version has risen at node {node.id}")
+            assert int(node.info()["cluster_version"]) <= OLD_VERSION, f"the version has risen at node {node.id}"
             listener = listen(node)
             reply = ask(node, "EVAL", INQUISITIVE_SCRIPT, 1, "seen")
-            require(reply.startswith(b":"), f"node {node.id} answers the script with {reply}")
+            assert reply.startswith(b":"), f"node {node.id} answers the script with {reply}"
             Connection(node.port, PATIENCE).ask_all([["EVAL", INQUISITIVE_SCRIPT, 1, "seen"]] * 3)  # in one entry
             listener.close()
             use_documents_of_version_6(node)
@@ -140,7 +137,7 @@ class Upgrade:
         done = harness.run([self.binary, "cluster", "status", "--json", "--node", f"127.0.0.1:{self.nodes[0].port}",
                             "--timeout", f"{PATIENCE}s"], None)
         status = harness.as_json(done.stdout)
-        require(status, f"cluster status ends with {done.returncode}: {done.stderr}")
+        assert status, f"cluster status ends with {done.returncode}: {done.stderr}"
         return status
 
     def require_refusal(self, node, release):
@@ -149,28 +146,25 @@ class Upgrade:
         self.install(node, release)
         node.start()
         wait_until(lambda: not node.alive() or node.groups(), PATIENCE, "the old release ends")
-        require(node.process.poll() == CONFIGURATION, f"the old release does not refuse to start: {node.output()}")
+        assert node.process.poll() == CONFIGURATION, f"the old release does not refuse to start: {node.output()}"
         print(f"  {node.output().splitlines()[-1]}", flush=True)
         node.command = command
         node.started(PATIENCE)
 
     def judge(self):
         self.clients.finish(self.binary)
-        require(not self.clients.findings, "\n".join(self.clients.findings))
+        assert not self.clients.findings, "\n".join(self.clients.findings)
         wait_until(lambda: harness.replicas_agree(self.nodes), PATIENCE, "all replicas have applied their whole log")
         for node in self.nodes:
-            require(node.terminate(PATIENCE) == 0, f"SIGTERM ends node {node.id}: {node.output()}")
+            assert node.terminate(PATIENCE) == 0, f"SIGTERM ends node {node.id}: {node.output()}"
             harness.require_intact(self.binary, node.data)
         print(f"linearizable: {self.clients.summary()}")
 
 
-def test(binary, arguments):
-    parser = argparse.ArgumentParser()
-    parser.add_argument("--old")
-    flags = parser.parse_args(arguments)
+def test_an_upgrade_its_way_back_and_its_completion_are_linearizable(binary, built_program, option):
     new, held = Release(binary, []), Release(binary, ["--cluster-version", str(OLD_VERSION)])
-    old = Release(flags.old, []) if flags.old else held
-    upgrade = Upgrade(binary, old)
+    old = Release(option("old"), []) if option("old") else held
+    upgrade = Upgrade(binary, built_program("torture_clients"), old)
     *others, last = upgrade.nodes
     steps = [("the new release, held at the old version", upgrade.nodes, held)] if old != held else []
     steps += [("the new release on all nodes but one", others, new), ("the way back", upgrade.nodes, old),
@@ -181,13 +175,13 @@ def test(binary, arguments):
             upgrade.restart(node, release)
             upgrade.require_old_version()
     status = upgrade.status()
-    require((status["cluster_version"], status["nodes"][0]["supported_version"]) == (OLD_VERSION, CLUSTER_VERSION),
-            f"the status shows both versions: {status}")
+    assert (status["cluster_version"], status["nodes"][0]["supported_version"]) == (OLD_VERSION, CLUSTER_VERSION), (
+        f"the status shows both versions: {status}")
 
     print("the last node", flush=True)
     upgrade.restart(last, new)
     upgrade.cluster.wait_for_version()
-    require(ask(last, "ACL", "SETUSER", "upgraded") == b"+OK\r\n", "the shard map takes a user after the upgrade")
+    assert ask(last, "ACL", "SETUSER", "upgraded") == b"+OK\r\n", "the shard map takes a user after the upgrade"
     listener = listen(last)
     wait_until(lambda: ask(last, *COUNT_LISTENERS) == b":1\r\n", PATIENCE, "scripts count the subscribers")
     listener.close()
@@ -200,6 +194,3 @@ def test(binary, arguments):
     upgrade.require_refusal(last, old)
     grow_large_values(last)
     upgrade.judge()
-
-
-harness.main(test, SECONDS)

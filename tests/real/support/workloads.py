@@ -17,10 +17,6 @@ PATIENCE = 120  # seconds for anything that a sound cluster does at once, even o
 LEAST_PROGRESS = 100  # acknowledged operations
 
 
-def program_beside(binary):
-    return os.path.join(os.path.dirname(binary), "torture_clients")
-
-
 class Clients:
     def __init__(self, program, directory, seed, longest_s, addresses, flags=()):
         self.acknowledged = self.unknown = self.refused = 0  # operations of the history
