@@ -61,10 +61,11 @@ def test_redis_cli(port):
 
 
 @needs_redis_tools
-def test_redis_benchmark(port):
+@pytest.mark.parametrize("requests", ["2000", pytest.param("20000", marks=pytest.mark.nightly)])
+def test_redis_benchmark(port, requests):
     for extra in ([], ["-P", "16"], ["--threads", "2"], ["-r", "1000", "-d", "1000"], ["-3"]):
         done = harness.run(
-            ["redis-benchmark", "-p", str(port), "-t", "set,get", "-n", "20000", "-c", "50", "--csv", *extra], 60
+            ["redis-benchmark", "-p", str(port), "-t", "set,get", "-n", requests, "-c", "50", "--csv", *extra], 60
         )
         text = done.stdout + done.stderr
         require(done.returncode == 0 and "rror" not in text, f"redis-benchmark {extra}: {text}")
