@@ -1,15 +1,15 @@
-#!/usr/bin/python3
-"""Keeps generations of a backup in a folder and in S3, and restores the one before a FLUSHALL.
-
-usage: backup_generations.py MNEME [s3://BUCKET/PREFIX]     an unused prefix on the server that the variables AWS_* name
-"""
+"""Keeps generations of a backup in a folder and in S3, and restores the one before a FLUSHALL."""
 import os
 from pathlib import Path
 
+import pytest
+
 import harness
-from harness import require, wait_until
+from harness import wait_until
 from support.contents import contents, require_contents
 from support.imports import node_and_client
+
+ODD_PLACE = "s3://bucket/caf\u00e9 & co/a+b=c/"
 
 
 class Tools:
@@ -22,13 +22,33 @@ class Tools:
     def run(self, *words, code=0, says="", **variables):
         done = harness.run([self.binary, *map(str, words)], env=harness.surroundings({**self.variables, **variables}))
         output = done.stdout + done.stderr
-        require(done.returncode == code and says in output and "s3cret" not in output, str(done))
-        require(not os.listdir(self.scratch), f"{words} leaves temporary files")
+        assert done.returncode == code and says in output and "s3cret" not in output, str(done)
+        assert not os.listdir(self.scratch), f"{words} leaves temporary files"
         return harness.as_json(done.stdout)
 
 
-def survives_flushall(tools, place):
+@pytest.fixture
+def s3():
+    pytest.importorskip("botocore", reason="python3-botocore is not installed")
+    from support.s3_server import S3Server
+
+    with S3Server() as s3:
+        yield s3
+        s3.shutdown()
+
+
+@pytest.fixture
+def tools(binary, s3):
+    """The tools use `s3`, and a node that has keys in each shard."""
+    tools = Tools(binary, s3.variables)
+    tools.client.call("MSET", *(os.urandom(200) for _ in range(2000)))
+    return tools
+
+
+def require_survival_of_flushall(tools, place):
     client = tools.client
+    tools.run("export", "/dev/null")
+    tools.run("cluster", "status", says="last backup: none")
     tools.run("restore", place, code=2, says="has succeeded")
     client.pipeline([["FLUSHALL"], ["MSET", *range(200)]])
     tools.run("backup", place)
@@ -45,7 +65,7 @@ def survives_flushall(tools, place):
     client.call("FLUSHALL")
     tools.run("backup", place, says="generation 4 still has them")
     listed = tools.run("backup", place, "--list", "--json")["generations"]
-    require([(one["generation"], one["keys"]) for one in listed] == [(3, 1000), (4, 1001), (5, 0)], str(listed))
+    assert [(one["generation"], one["keys"]) for one in listed] == [(3, 1000), (4, 1001), (5, 0)], str(listed)
     tools.run("verify", place, says="is intact")
     tools.run("export", "/dev/null", "--from", place, "--generation", 3, says="1,000 keys")
     tools.run("restore", place, "--generation", 1, code=2, says="the oldest is 3")
@@ -53,98 +73,122 @@ def survives_flushall(tools, place):
     require_contents(client, expected)
     wait_until(lambda: 10 * (taken := tools.run("backup", place, "--json"))["copied_bytes"] < taken["bytes"], 30,
                "generations share their files, once compaction has ended")
+    tools.run("cluster", "status", says="last backup: 0 minutes ago")
 
 
-def failures_of_s3(tools, server, place):
+def test_generations_in_a_folder_survive_flushall(binary, directory):
+    require_survival_of_flushall(Tools(binary, {}), directory)
+
+
+def test_generations_in_s3_survive_flushall(binary, s3):
+    require_survival_of_flushall(Tools(binary, s3.variables), ODD_PLACE)
+
+
+def test_generations_on_a_real_s3_server_survive_flushall(binary, option):
+    if not option("s3"):
+        pytest.skip("needs --s3")
+    require_survival_of_flushall(Tools(binary, {}), option("s3"))
+
+
+def test_a_backup_replaces_damaged_and_missing_objects(tools, s3):
+    place = ODD_PLACE
+    for _ in range(2):  # generations with files of their own
+        tools.run("backup", place, "--keep", 3)
+        tools.client.pipeline([["FLUSHALL"], ["MSET", *(os.urandom(200) for _ in range(2000))]])
     taken = tools.run("backup", place, "--keep", 1, "--json")
-    files = [key for key in server.objects if "/sorted/" in key]
-    require(len(files) == taken["files"], "the files of dropped generations are removed")
-    server.objects[files[0]] = server.objects[files[0]][::-1]
+    files = [key for key in s3.objects if "/sorted/" in key]
+    assert len(files) == taken["files"], "the files of dropped generations are removed"
+    s3.objects[files[0]] = s3.objects[files[0]][::-1]
     tools.run("verify", place, code=74, says="is damaged")
     tools.run("backup", place)
     tools.run("verify", place, says="is intact")  # the damage does not pass to the next generation
-    del server.objects[next(key for key in server.objects if "/sorted/" in key)]
+    del s3.objects[next(key for key in s3.objects if "/sorted/" in key)]
     tools.run("verify", place, code=74, says="is missing")
     tools.run("backup", place)
     tools.run("verify", place)
+
+
+def test_wrong_credentials_and_buckets_are_explained(tools):
+    place = ODD_PLACE
     tools.run("backup", place, code=74, says="check AWS_ACCESS_KEY_ID", AWS_SECRET_ACCESS_KEY="s3cret2")
     tools.run("backup", place, code=2, says="needs AWS_ACCESS_KEY_ID", AWS_ACCESS_KEY_ID=None)
     tools.run("backup", "s3://me:s3cret@bucket/x", code=2, says="s3://BUCKET/PREFIX")
     tools.run("backup", "s3://other/x", code=74, says="create the bucket")
 
 
-def a_full_bucket_is_thinned_first(tools, server):
+def test_a_full_bucket_is_thinned_first(binary, s3):
     place, size = "s3://bucket/full", 1 << 20
-    tools = Tools(tools.binary, server.variables, shards=1)  # so each generation has only its own value
+    tools = Tools(binary, s3.variables, shards=1)  # so each generation has only its own value
     for generation in range(1, 5):
         if generation == 4:
-            server.quota = sum(map(len, server.objects.values())) + size // 8
+            s3.quota = sum(map(len, s3.objects.values())) + size // 8
         tools.client.pipeline([["FLUSHALL"], ["SET", "data", os.urandom(size // generation)]])
         tools.run("backup", place, "--keep", 3, says="the place is full" if generation == 4 else "")
     tools.client.call("SET", "more", os.urandom(4 * size))
     tools.run("backup", place, code=74, says="make room")
-    server.quota = float("inf")
+    s3.quota = float("inf")
     listed = tools.run("backup", place, "--list", "--json")["generations"]
-    require([one["generation"] for one in listed] == [3, 4], f"only those that were due are gone: {listed}")
+    assert [one["generation"] for one in listed] == [3, 4], f"only those that were due are gone: {listed}"
     tools.run("verify", place, says="is intact")
 
 
-def vanishing_files(tools, server):
-    place, objects = "s3://bucket/vanishing", server.objects
-    server.on_put = server.unlisted.add
+def test_a_backup_whose_files_vanish_adds_no_generation(tools, s3):
+    place, objects = "s3://bucket/vanishing", s3.objects
+    s3.on_put = s3.unlisted.add
     tools.run("backup", place, "--keep", 3)  # a listing that lags is no loss
-    server.unlisted.clear()
+    s3.unlisted.clear()
     catalogue = objects["vanishing/catalogue"]
     for damage in objects.pop, lambda key: objects.update({key: b"short"}):
-        server.on_put = lambda key: "/sorted/" in key and damage(key)
+        s3.on_put = lambda key: "/sorted/" in key and damage(key)
         tools.client.call("INCR", "changes")
         tools.run("backup", place, code=74, says="has vanished")
-        require(objects["vanishing/catalogue"] == catalogue, "a backup without its files adds no generation")
-    server.on_put = lambda key: None
+        assert objects["vanishing/catalogue"] == catalogue, "a backup without its files adds no generation"
+    s3.on_put = lambda key: None
     for key in [key for key in objects if key.startswith("vanishing/sorted/")]:
         del objects[key]
     tools.run("backup", place, says="generation 1 cannot be restored")
 
 
-def conditions_of_other_servers(tools, server, place):
-    server.matches = lambda given, tag: given == tag.strip('"')
+def test_a_server_without_conditional_writes_needs_single_writer(tools, s3):
+    place = ODD_PLACE
     tools.run("backup", place)
-    server.matches = lambda given, tag: '"' not in given
+    s3.matches = lambda given, tag: given == tag.strip('"')
+    tools.run("backup", place)
+    s3.matches = lambda given, tag: '"' not in given
     tools.run("backup", place, code=78, says="ignores conditional writes")
-    server.matches = lambda given, tag: False
+    s3.matches = lambda given, tag: False
     tools.run("backup", place, code=78, says="rejects correct conditional writes")
-    server.obeys_conditions = False
-    for server.refusal in None, 400, 501:
+    s3.obeys_conditions = False
+    for s3.refusal in None, 400, 501:
         tools.run("backup", place, code=78, says="give --single-writer")
         tools.run("backup", place, "--single-writer")
     tools.run("verify", place)
     tools.run("backup", "s3://bucket/single", MNEME_BACKUP_SINGLE_WRITER="true")
-    server.on_put = lambda key: server.objects.update({"single/catalogue": b"of another backup"})
+    s3.on_put = lambda key: s3.objects.update({"single/catalogue": b"of another backup"})
     tools.client.call("INCR", "changes")
     tools.run("backup", "s3://bucket/single", "--single-writer", code=69, says="another backup")
 
 
-def verify_beside_backups(tools, server):
+def test_verify_and_restore_notice_that_a_backup_drops_their_generation(tools, s3):
     place = "s3://bucket/busy"
     tools.run("backup", place, "--keep", 1)
-    older = dict(server.objects)
+    older = dict(s3.objects)
     tools.client.pipeline([["FLUSHALL"], ["SET", "new", 1]])
     tools.run("backup", place)
-    newer = dict(server.objects)
-    require(older.keys() - newer.keys(), "the second backup has removed files")
+    newer = dict(s3.objects)
+    assert older.keys() - newer.keys(), "the second backup has removed files"
 
     def end_backup(key):
         if "/sorted/" in key:
-            server.objects = dict(newer)
+            s3.objects = dict(newer)
 
-    server.on_get = end_backup
+    s3.on_get = end_backup
     for words, code, says in (["verify"], 0, "is intact"), (["restore", "--replace"], 69, "has just dropped"):
-        server.objects = dict(older)
+        s3.objects = dict(older)
         tools.run(*words, place, code=code, says=says)
-    server.on_get = lambda key: None
 
 
-def frequent_backups_end_when_they_are_locked_out(tools, server):
+def test_frequent_backups_end_when_they_are_locked_out(tools, s3):
     def require_end(lock_out, code, says):
         log = Path(harness.temporary_directory(), "log")
         series = harness.start([tools.binary, "backup", "s3://bucket/frequent", "--every", "1s", "--user", "saver"],
@@ -152,36 +196,9 @@ def frequent_backups_end_when_they_are_locked_out(tools, server):
         wait_until(lambda: "generation" in log.read_text(), 60, "the first backup ends")
         lock_out()
         wait_until(lambda: series.poll() is not None, 60, "the command ends")
-        require(series.returncode == code and says in log.read_text(), log.read_text())
+        assert series.returncode == code and says in log.read_text(), log.read_text()
 
     tools.client.call("ACL", "SETUSER", "saver", "on", ">first", "+mneme.backup", "+acl|list", "%R~*")
-    require_end(lambda: setattr(server, "has_expired", True), 74, "with new credentials")
-    server.has_expired = False
+    require_end(lambda: setattr(s3, "has_expired", True), 74, "with new credentials")
+    s3.has_expired = False
     require_end(lambda: tools.client.call("ACL", "SETUSER", "saver", "resetpass", ">second"), 69, "the password")
-
-
-def test(binary, arguments):
-    if arguments:
-        return survives_flushall(Tools(binary, {}), arguments[0])
-    try:
-        from s3_server import S3Server
-    except ImportError:
-        return "python3-botocore is not installed"
-    server = S3Server()
-    tools = Tools(binary, server.variables)
-    tools.run("export", "/dev/null")
-    tools.run("cluster", "status", says="last backup: none")
-    place = "s3://bucket/caf\u00e9 & co/a+b=c/"
-    for each in (harness.temporary_directory(), place):
-        survives_flushall(tools, each)
-    tools.run("cluster", "status", says="last backup: 0 minutes ago")
-    failures_of_s3(tools, server, place)
-    a_full_bucket_is_thinned_first(tools, server)
-    vanishing_files(tools, server)
-    conditions_of_other_servers(tools, server, place)
-    server.obeys_conditions, server.refusal, server.matches, server.on_put = True, None, str.__eq__, lambda key: None
-    verify_beside_backups(tools, server)
-    frequent_backups_end_when_they_are_locked_out(tools, server)
-
-
-harness.main(test, 120)

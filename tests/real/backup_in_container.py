@@ -1,17 +1,13 @@
-#!/usr/bin/python3
-"""Runs the tools of backups on a full disk, as process 1, and without the files of time zones, as in a container.
-
-usage: backup_in_container.py MNEME
-"""
+"""Runs the tools of backups on a full disk, as process 1, and without the files of time zones, as in a container."""
 import os
 import signal
 import socket
-import subprocess
 from pathlib import Path
 
+import pytest
+
 import harness
-from harness import require, wait_until
-from support import namespace
+from harness import wait_until
 from support.imports import node_and_client
 
 MIB = 1 << 20
@@ -25,7 +21,7 @@ class Site:
     def run(self, *words, code=0, says="", **variables):
         done = harness.run([self.binary, *map(str, words)],
                            env=harness.surroundings({"MNEME_NODE": self.node.address, **variables}))
-        require(done.returncode == code and says in done.stdout + done.stderr, str(done))
+        assert done.returncode == code and says in done.stdout + done.stderr, str(done)
         return harness.as_json(done.stdout)
 
     def replace_data(self, size=MIB):
@@ -33,6 +29,16 @@ class Site:
 
     def generations(self, place):
         return [one["generation"] for one in self.run("backup", place, "--list", "--json")["generations"]]
+
+
+@pytest.fixture
+def site(binary):
+    return Site(binary)
+
+
+@pytest.fixture
+def disk(directory, small_disk):
+    return Path(small_disk(directory, 4 * MIB))
 
 
 def fill(path):
@@ -44,7 +50,8 @@ def fill(path):
             pass
 
 
-def a_full_disk_is_thinned_first(site, disk):
+@pytest.mark.namespace
+def test_a_full_disk_is_thinned_first(site, disk):
     place = disk / "thinned"
     for _ in range(3):
         site.replace_data()
@@ -52,16 +59,16 @@ def a_full_disk_is_thinned_first(site, disk):
     fill(disk / "other")  # not even a catalogue fits
     site.replace_data(MIB // 2)
     site.run("backup", place, says="the place is full")
-    require(site.generations(place) == [2, 3, 4], "only the generation that was due is gone")
+    assert site.generations(place) == [2, 3, 4], "only the generation that was due is gone"
     site.run("verify", place, says="is intact")
     site.replace_data(5 * MIB)
     site.run("backup", place, "--keep-for", "1s", code=74, says="make room")
-    require(site.generations(place)[-1] == 4, "the last generation stays although the new one does not fit")
+    assert site.generations(place)[-1] == 4, "the last generation stays although the new one does not fit"
     site.run("verify", place, says="is intact")
-    (disk / "other").unlink()
 
 
-def the_last_good_generation_stays(site, disk):
+@pytest.mark.namespace
+def test_the_last_good_generation_stays(site, disk):
     place = disk / "spoilt"
     for _ in range(2):
         site.replace_data(MIB // 4)
@@ -75,11 +82,12 @@ def the_last_good_generation_stays(site, disk):
     site.run("backup", place)
     site.replace_data(5 * MIB)
     site.run("backup", place, "--keep", 1, code=74, says="make room")
-    require(site.generations(place) == [2, 4], "neither a damaged nor an empty generation counts as good")
+    assert site.generations(place) == [2, 4], "neither a damaged nor an empty generation counts as good"
     site.run("restore", place, "--generation", 2, "--replace", says="restored 1 key")
 
 
-def sigterm_ends_process_1(site):
+@pytest.mark.namespace
+def test_sigterm_ends_a_tool_that_is_process_1(site):
     place = harness.temporary_directory()
     site.run("backup", place)
     with socket.create_server((harness.LOOPBACK, 0)) as silent:
@@ -92,10 +100,10 @@ def sigterm_ends_process_1(site):
             with silent.accept()[0]:
                 os.kill(int(Path(f"/proc/{parent.pid}/task/{parent.pid}/children").read_text()), signal.SIGTERM)
                 wait_until(lambda: parent.poll() is not None, 60, f"{words[0]} ends")
-            require(parent.returncode == 128 + signal.SIGTERM, f"{words[0]} ends with {parent.returncode}")
+            assert parent.returncode == 128 + signal.SIGTERM, f"{words[0]} ends with {parent.returncode}"
 
 
-def a_zone_is_used_or_refused(site):
+def test_a_time_zone_is_used_or_refused(site):
     place, no_zones = harness.temporary_directory(), harness.temporary_directory()
     site.run("backup", place)
     at = ("restore", place, "--dry-run", "--missing", "--at")
@@ -108,21 +116,3 @@ def a_zone_is_used_or_refused(site):
     site.run(*at, "2001-07-03 14:05", code=2, says="14:05:00 UTC", TZ="UTC", TZDIR=no_zones)
     if os.path.exists("/usr/share/zoneinfo/Europe/Berlin"):
         site.run(*at, "2001-01-03 14:05", code=2, says="13:05:00 UTC", TZ="Europe/Berlin")
-
-
-def test(binary, _):
-    if why := namespace.enter():
-        return why
-    site = Site(binary)
-    a_zone_is_used_or_refused(site)
-    sigterm_ends_process_1(site)
-    for check in a_full_disk_is_thinned_first, the_last_good_generation_stays:
-        disk = Path(harness.temporary_directory())
-        namespace.small_disk(disk, 4 * MIB)
-        try:
-            check(site, disk)
-        finally:
-            subprocess.run(["umount", disk], check=True)
-
-
-harness.main(test, 120)

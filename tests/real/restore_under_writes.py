@@ -1,16 +1,14 @@
-#!/usr/bin/python3
-"""Restores a whole backup while clients write, holds the restore at its steps, and takes each way out of it.
-
-usage: restore_under_writes.py MNEME
-"""
+"""Restores a whole backup while clients write, holds the restore at its steps, and takes each way out of it."""
 import socket
 import subprocess
 import threading
 import time
-import urllib.request
+
+import pytest
 
 import harness
-from harness import Cluster, Connection, Node, require, wait_until
+from harness import wait_until
+from support.admin import get
 
 KEYS = [f"key:{number}" for number in range(3000)]
 SAVED = "s" * 1000  # so the restore needs several windows
@@ -24,13 +22,21 @@ class Gate:
 
     def __init__(self, node, word, nth=1):
         self.is_holding, self.is_open = threading.Event(), threading.Event()
-        listener = socket.create_server((harness.LOOPBACK, 0))
-        self.address = f"{harness.LOOPBACK}:{listener.getsockname()[1]}"
-        threading.Thread(target=self.serve, args=(listener, node, word, nth), daemon=True).start()
+        self.listener = socket.create_server((harness.LOOPBACK, 0))
+        self.address = f"{harness.LOOPBACK}:{self.listener.getsockname()[1]}"
+        threading.Thread(target=self.serve, args=(node, word, nth), daemon=True).start()
 
-    def serve(self, listener, node, word, nth):
+    def close(self):
+        self.listener.shutdown(socket.SHUT_RDWR)  # ends accept()
+        self.listener.close()
+        self.is_open.set()
+
+    def serve(self, node, word, nth):
         while True:
-            tool, server = listener.accept()[0], socket.create_connection((node.ip, node.port))
+            try:
+                tool, server = self.listener.accept()[0], socket.create_connection((node.ip, node.port))
+            except OSError:
+                return
             threading.Thread(target=self.pump, args=(server, tool, b"", float("inf")), daemon=True).start()
             threading.Thread(target=self.pump, args=(tool, server, word, nth), daemon=True).start()
 
@@ -47,34 +53,50 @@ class Gate:
 
 
 class Site:
-    def __init__(self, binary):
-        self.binary, self.place = binary, harness.temporary_directory()
-        node = Node(binary, harness.temporary_directory()).started()
-        client = Connection(node.port)
-        client.ask_all([["SET", key, SAVED] for key in KEYS] + [["FUNCTION", "LOAD", LIBRARY % "saved"]])
-        client.ask_all([["SET", f"brief:{key}", SAVED, "PX", 1500] for key in KEYS])
-        self.run(node, "backup", self.place)
-        wait_until(lambda: client.ask("EXISTS", f"brief:{KEYS[-1]}") == b":0\r\n", 30, "the brief keys expire")
-        node.kill()
+    def __init__(self, binary, place):
+        self.binary, self.place = binary, place
+        self.gates = []
 
     def run(self, node, *words, code=0, says=""):
         done = harness.run([self.binary, *words, "--node", node.address], 120)
-        require(done.returncode == code and says in " ".join((done.stdout + done.stderr).split()), str(done))
+        assert done.returncode == code and says in " ".join((done.stdout + done.stderr).split()), str(done)
 
     def status(self, node):
         return " ".join(harness.run([self.binary, "cluster", "status", "--node", node.address]).stdout.split())
 
     def held_restore(self, node, word, nth=1):
         gate = Gate(node, word, nth)
+        self.gates.append(gate)
         tool = harness.adopt(subprocess.Popen([self.binary, "restore", self.place, "--node", gate.address],
                                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True))
-        require(gate.is_holding.wait(60), f"the restore sends {word}")
+        assert gate.is_holding.wait(60), f"the restore sends {word}"
         return gate, tool
 
     def interrupted_restore(self, node):
         self.held_restore(node, b"\nkey:", len(KEYS) // 2)[1].kill()
-        client = Connection(node.port)
+        client = node.connect()
         wait_until(lambda: client.ask("DBSIZE") != b":0\r\n", 30, "the restore has written keys")
+
+
+@pytest.fixture(scope="module")
+def place(binary, start_node):
+    """A backup with KEYS, a library, and as many keys that have expired since."""
+    place, node = harness.temporary_directory(), start_node()
+    client = node.connect()
+    client.pipeline([["SET", key, SAVED] for key in KEYS] + [["FUNCTION", "LOAD", LIBRARY % "saved"]])
+    client.pipeline([["SET", f"brief:{key}", SAVED, "PX", 1500] for key in KEYS])
+    Site(binary, place).run(node, "backup", place)
+    wait_until(lambda: client.call("EXISTS", f"brief:{KEYS[-1]}") == 0, 30, "the brief keys expire")
+    node.kill()
+    return place
+
+
+@pytest.fixture
+def site(binary, place):
+    site = Site(binary, place)
+    yield site
+    for gate in site.gates:
+        gate.close()
 
 
 def acknowledged_writes_survive(site, nodes):
@@ -82,7 +104,7 @@ def acknowledged_writes_survive(site, nodes):
     acknowledged, refused = {}, []
 
     def write(node, keys, command):
-        client = Connection(node.port)
+        client = node.connect()
         for first, second in zip(keys[::2], keys[1::2]):
             while (reply := client.ask(*command(first, second))).startswith((b"-CLUSTERDOWN", b"-UNCERTAIN", LOADING)):
                 refused.append(reply)
@@ -97,61 +119,60 @@ def acknowledged_writes_survive(site, nodes):
         writer.start()
     wait_until(lambda: len(refused) > 10 or len(acknowledged) == 200, 60, "the clients get replies")
     gate.is_open.set()
-    require(tool.wait(120) == 0, tool.stdout.read())
+    assert tool.wait(120) == 0, tool.stdout.read()
     for writer in writers:
         writer.join(120)
-    values = Connection(nodes[0].port).ask_all([["GET", key] for key in KEYS])
-    require(list(acknowledged.values()) == [OK] * 200, f"the replies are {set(acknowledged.values())}")
-    lost = [key for key, value in zip(KEYS[:200], values) if harness.bulk(value) != b"mine"]
-    require(not lost, f"{len(lost)} of 200 acknowledged writes are overwritten")
-    require({harness.bulk(value) for value in values[200:]} == {SAVED.encode()}, "the other keys are restored")
+    values = nodes[0].connect().pipeline([["GET", key] for key in KEYS])
+    assert list(acknowledged.values()) == [OK] * 200, f"the replies are {set(acknowledged.values())}"
+    lost = [key for key, value in zip(KEYS[:200], values) if value != b"mine"]
+    assert not lost, f"{len(lost)} of 200 acknowledged writes are overwritten"
+    assert set(values[200:]) == {SAVED.encode()}, "the other keys are restored"
 
 
 def a_write_after_the_check_wins(site, node):
     """The cluster has had the same backup before, and FLUSHDB leaves the mark of that."""
-    client = Connection(node.port)
-    require(client.ask("FLUSHDB") == OK, "FLUSHDB works after a restore")
+    client = node.connect()
+    assert client.ask("FLUSHDB") == OK, "FLUSHDB works after a restore"
     gate, tool = site.held_restore(node, b"BEGIN")
-    require(client.ask("SET", KEYS[0], "mine") == OK, "the cluster serves until the restore begins")
+    assert client.ask("SET", KEYS[0], "mine") == OK, "the cluster serves until the restore begins"
     gate.is_open.set()
-    require(tool.wait(120) == 69 and "not empty" in tool.stdout.read(), "the restore is refused")
-    values = client.ask_all([["GET", key] for key in KEYS[:100]])
-    require(list(map(harness.bulk, values)) == [b"mine"] + [None] * 99, "all shards serve, and no key is restored")
-    client.ask("FLUSHALL")
+    assert tool.wait(120) == 69 and "not empty" in tool.stdout.read(), "the restore is refused"
+    values = client.pipeline([["GET", key] for key in KEYS[:100]])
+    assert values == [b"mine"] + [None] * 99, "all shards serve, and no key is restored"
+
+
+@pytest.mark.parametrize("count, shards", [(1, 1), (3, 4)], ids=["one node", "three nodes"])
+def test_a_restore_overwrites_no_acknowledged_write(site, start_cluster, count, shards):
+    nodes = start_cluster(count=count, shards=shards).nodes
+    acknowledged_writes_survive(site, nodes)
+    a_write_after_the_check_wins(site, nodes[-1])
 
 
 def require_loading(node):
-    client = Connection(node.port)
+    client = node.connect()
     for words in (["GET", KEYS[0]], ["SET", "a", 1], ["MSET", *KEYS[:20]], ["MGET", *KEYS[:20]], ["DEL", *KEYS[:20]],
                   ["RENAME", KEYS[0], KEYS[1]], ["EVAL", "return redis.call('get', 'a')", 0], ["BLPOP", "list", 0],
                   ["SCAN", 0], ["KEYS", "*"], ["RANDOMKEY"], ["FLUSHDB"], ["SWAPDB", 0, 1]):
         reply = client.ask(*words)
-        require(reply.startswith(LOADING), f"{words[0]} gets {reply[:100]} during a restore")
+        assert reply.startswith(LOADING), f"{words[0]} gets {reply[:100]} during a restore"
     reply = client.ask_all([["MULTI"], ["INCR", "a"], ["INCR", "b"], ["EXEC"]])[-1]
-    require(reply.startswith(LOADING), f"EXEC gets {reply} during a restore")
+    assert reply.startswith(LOADING), f"EXEC gets {reply} during a restore"
 
 
-def an_interrupted_restore_has_ways_out(site, shards):
-    admin = f"{harness.LOOPBACK}:{harness.free_ports(1)[0]}"
-    node = Node(site.binary, harness.temporary_directory(), flags=["--shards", str(shards), "--admin", admin]).started()
+@pytest.mark.parametrize("shards", [1, 4])
+def test_an_interrupted_restore_keeps_clients_out_until_abort_or_flushall(site, start_node, shards):
+    admin = harness.free_ports(1)[0]
+    node = start_node("--shards", str(shards), "--admin", f"{harness.LOOPBACK}:{admin}")
     site.run(node, "restore", "--abort", says="no restore is under way")
     site.interrupted_restore(node)
-    require(node.terminate() == 0, "the node stops")
-    client = Connection(node.started().port)
+    assert node.terminate() == 0, "the node stops"
+    client = node.started().connect()
     require_loading(node)
     replies = client.ask_all([["ACL", "SETUSER", "ann", "on", ">secret", "~*", "+@all"], ["AUTH", "ann", "secret"]])
-    require(replies == [OK, OK], f"logins work: {replies}")
-    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-
-    def is_ready():
-        try:
-            return direct.open(f"http://{admin}/readyz", timeout=10).status == 200
-        except OSError:
-            return False
-
-    wait_until(is_ready, 30, "the node is ready")
+    assert replies == [OK, OK], f"logins work: {replies}"
+    wait_until(lambda: get(admin, "/readyz")[0] == 200, 30, "the node is ready")
     status = site.status(node)
-    require("clients get LOADING" in status and "mneme restore --abort" in status, status)
+    assert "clients get LOADING" in status and "mneme restore --abort" in status, status
 
     site.run(node, "cluster", "split", "2")
     require_loading(node)
@@ -161,43 +182,27 @@ def an_interrupted_restore_has_ways_out(site, shards):
 
     keys = client.ask("DBSIZE")
     site.run(node, "restore", "--abort", says="the restore is aborted")
-    require(client.ask("DBSIZE") == keys and client.ask("MSET", *KEYS[:20]) == OK, "--abort keeps the keys, and serves")
-    require("part of a backup" not in site.status(node), "the status forgets the restore")
+    assert client.ask("DBSIZE") == keys and client.ask("MSET", *KEYS[:20]) == OK, "--abort keeps the keys, and serves"
+    assert "part of a backup" not in site.status(node), "the status forgets the restore"
     site.run(node, "restore", site.place, code=69, says="the cluster is not empty: it has")
     client.ask("CONFIG", "SET", "maxmemory-policy", "allkeys-random", "max-data", "100kb")
-    wait_until(lambda: int(client.ask("DBSIZE")[1:]) < 200, 60, "keys are evicted again")
+    wait_until(lambda: client.call("DBSIZE") < 200, 60, "keys are evicted again")
     client.ask_all([["CONFIG", "SET", "max-data", 0], ["FLUSHALL"]])
 
     site.interrupted_restore(node)
-    require(client.ask_all([["FLUSHALL"], ["MSET", *KEYS[:20]]]) == [OK, OK], "FLUSHALL ends a restore")
-    node.kill()
+    assert client.ask_all([["FLUSHALL"], ["MSET", *KEYS[:20]]]) == [OK, OK], "FLUSHALL ends a restore"
 
 
-def too_much_data_is_refused_at_once(site):
-    node = Node(site.binary, harness.temporary_directory(), flags=["--max-data", "2"]).started()
-    client = Connection(node.port)
+def test_too_much_data_is_refused_at_once(site, start_node):
+    node = start_node("--max-data", "2")
+    client = node.connect()
     wait_until(lambda: node.info("memory").get("max_data") == str(2 << 20), 30, "the cluster has its bound")
     for policy, flags in ("noeviction", []), ("allkeys-lru", []), ("noeviction", ["--missing"]):
         client.ask("CONFIG", "SET", "maxmemory-policy", policy)
         site.run(node, "restore", site.place, *flags, code=69, says="CONFIG SET max-data 4mb")
-        require(client.ask_all([["DBSIZE"], ["EXISTS", "a"]]) == [b":0\r\n"] * 2, "the cluster is empty, and serves")
+        assert client.ask_all([["DBSIZE"], ["EXISTS", "a"]]) == [b":0\r\n"] * 2, "the cluster is empty, and serves"
     # The keys that have expired would exceed this.
     client.ask_all([["CONFIG", "SET", "max-data", "4mb"], ["FUNCTION", "LOAD", LIBRARY % "mine"]])
     site.run(node, "restore", site.place, says="the library 'shop' keeps")
-    require(harness.bulk(client.ask("FCALL", "which", 0)) == b"mine", "a client's library is not overwritten")
+    assert client.call("FCALL", "which", 0) == b"mine", "a client's library is not overwritten"
     site.run(node, "restore", site.place, "--missing", "--prefix", "old:", "--timeout", "10m", code=69, says="max-data")
-    node.kill()
-
-
-def test(binary, _):
-    site = Site(binary)
-    for count, shards in (1, 1), (3, 4):
-        cluster = Cluster(binary, count=count, shards=shards).start()
-        acknowledged_writes_survive(site, cluster.nodes)
-        a_write_after_the_check_wins(site, cluster.nodes[-1])
-        cluster.kill()
-        an_interrupted_restore_has_ways_out(site, shards)
-    too_much_data_is_refused_at_once(site)
-
-
-harness.main(test, 120)
