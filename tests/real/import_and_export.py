@@ -1,26 +1,25 @@
-#!/usr/bin/python3
-"""Moves data in from files and from a running Redis, compares it, and exports it again.
-
-    tests/real/import_and_export.py build/release/mneme [--server PROGRAM] [TEST...]
-"""
+"""Moves data in from files and from a running Redis, compares it, and exports it again."""
 import gzip
 import random
 import shutil
 import signal
 import subprocess
-import threading
 from pathlib import Path
 
+import pytest
+
 import harness
-from harness import Connection, require, wait_until
+from harness import wait_until
 from support import generators
 from support.contents import contents, pairs, require_contents
 from support.imports import Following, import_command, node_and_client, run_import
 from support.random_commands import Generator
-from support.redis_servers import Redis, folder_of
+from support.redis_servers import Redis, busy, folder_of
 from support.sample_data import YEAR_MS, collections, fill, stream
 
 LIBRARY = "#!lua name=l\nredis.register_function('f', function() return 7 end)"
+
+pytestmark = pytest.mark.usefixtures("server")
 
 
 def log_read_counts(redis):
@@ -32,7 +31,7 @@ def log_read_counts(redis):
 
 
 def filled_redis(*flags):
-    redis = Redis("--repl-diskless-sync-delay", 0, *flags)
+    redis = Redis(*flags)
     fill(redis)
     log_read_counts(redis)
     redis.pipeline([["DEL", "stream:disputed"], ["FUNCTION", "LOAD", LIBRARY], ["SELECT", 15], ["SET", "last", 1],
@@ -45,19 +44,19 @@ def require_equal(ours, theirs):
         for client in (ours, theirs):
             client.call("SELECT", database)
         require_contents(ours, contents(theirs))
-    require(ours.call("FCALL", "f", 0) == 7, "the function has come along")
+    assert ours.call("FCALL", "f", 0) == 7, "the function has come along"
 
 
 def exported(node, *flags):
     folder = harness.temporary_directory()
     done = harness.run([node.command[0], "export", f"{folder}/dump.rdb", "--node", f"127.0.0.1:{node.port}", *flags])
-    require(done.returncode == 0, f"export says {done}")
+    assert done.returncode == 0, f"export says {done}"
     redis = Redis("--dir", folder, "--sanitize-dump-payload", "yes")
     wait_until(lambda: redis.ask("DBSIZE").startswith(b":"), 30, "Redis has loaded the file")
     return redis
 
 
-def rdb_files(binary):
+def test_an_rdb_file_is_imported_verified_and_exported(binary):
     redis = filled_redis()
     redis.pipeline([*collections("large", [f"{i:0300}" for i in range(2000)]), *stream("stream:large", range(9000)),
                     ["SET", "spooled", random.Random(1).randbytes(17 << 20), "PX", YEAR_MS], ["SAVE"]])
@@ -72,14 +71,14 @@ def rdb_files(binary):
                ["DEL", "string:0"], ["ZINCRBY", "zset:many", 1, 2], ["XACK", "stream:many", "g", "1-0"]]
     mneme.pipeline(changes)
     report = run_import(node, redis.url, "--verify", "--json", code=1)
-    require({one["key"] for one in report["differing"]} == {words[1] for words in changes[1:]}
-            and report["extra_keys"] == 1, f"the report is {report}")
+    assert ({one["key"] for one in report["differing"]} == {words[1] for words in changes[1:]}
+            and report["extra_keys"] == 1), f"the report is {report}"
     redis.pipeline(changes)
     require_equal(exported(node), redis)
 
 
-def comparison_of_times_and_functions(binary):
-    redis = Redis("--repl-diskless-sync-delay", 0)
+def test_verify_compares_times_and_functions(binary):
+    redis = Redis()
     redis.pipeline([["XADD", "jobs", "1-0", "f", "v"], ["XGROUP", "CREATE", "jobs", "g", 0],
                     ["XREADGROUP", "GROUP", "g", "c", "STREAMS", "jobs", ">"], ["FUNCTION", "LOAD", LIBRARY], ["SAVE"]])
     node, mneme = node_and_client(binary)
@@ -102,7 +101,7 @@ def comparison_of_times_and_functions(binary):
         run_import(node, file, "--verify", code=1, says="different: 2")
 
 
-def values_beyond_a_reply(binary):
+def test_verify_compares_values_that_exceed_a_reply(binary):
     """The cluster refuses DUMP of these, so --verify compares them in parts. A user without DUMP forces the same."""
     redis = filled_redis()
     redis.pipeline([*collections("large", [f"{i:0300}" for i in range(2000)]), *stream("stream:large", range(9000)),
@@ -117,53 +116,84 @@ def values_beyond_a_reply(binary):
                ["XACK", "stream:many", "g", "1-0"], ["XDEL", "stream:large", "64000001-2"], ["SET", "list:many", 1]]
     mneme.pipeline(changes)
     report = run_import(node, redis.url, "--verify", "--json", code=1)
-    require({one["key"] for one in report["differing"]} == {words[1] for words in changes}, f"the report is {report}")
+    assert {one["key"] for one in report["differing"]} == {words[1] for words in changes}, f"the report is {report}"
     mneme.call("ACL", "SETUSER", "default", "-lrange")
-    require(run_import(node, redis.url, "--verify", "--json", code=1)["uncompared_keys"] > 0, "lists are not compared")
+    assert run_import(node, redis.url, "--verify", "--json", code=1)["uncompared_keys"] > 0, "lists are not compared"
 
 
-def fields_that_expire(binary):
+def test_fields_keep_their_times_through_export_and_import(binary):
     node, mneme = node_and_client(binary)
     wait_until(lambda: mneme.ask("HSETEX", "h", "PX", YEAR_MS, "FIELDS", 1, "f", "v") == b":1\r\n", 20, "HSETEX works")
     mneme.call("HSET", "h", *range(600))
     expected = contents(mneme)
     done = subprocess.run([binary, "export", "-", "--node", f"127.0.0.1:{node.port}"], capture_output=True, timeout=60)
-    require(b"only Valkey 9" in done.stderr and b"'h'" in done.stderr, f"export says {done.stderr}")
+    assert b"only Valkey 9" in done.stderr and b"'h'" in done.stderr, f"export says {done.stderr}"
     others = [exported(node)] if "valkey" in Redis.program else []
     mneme.call("FLUSHALL")
     subprocess.run(import_command(node, "-"), input=gzip.compress(done.stdout), timeout=60, check=True)
     for client in (mneme, *others):
         require_contents(client, expected)
         timed, lasting = client.call("HPTTL", "h", "FIELDS", 2, "f", 0)
-        require(round(timed / YEAR_MS, 3) == 1 and lasting == -1, "only the one field expires")
+        assert round(timed / YEAR_MS, 3) == 1 and lasting == -1, "only the one field expires"
 
 
-def bad_files(binary):
-    redis = Redis()
+@pytest.fixture(scope="module")
+def whole_file(start_redis):
+    """The bytes of an RDB file with keys in two databases."""
+    redis = start_redis()
     redis.pipeline([["SET", "first", 1], ["SELECT", 1], ["SET", "k", random.Random(1).randbytes(999)], ["SAVE"]])
-    whole = (folder_of(redis) / "dump.rdb").read_bytes()
+    return (folder_of(redis) / "dump.rdb").read_bytes()
+
+
+@pytest.fixture(scope="module")
+def empty_node(start_node):
+    return start_node()
+
+
+def test_a_missing_file_is_named(empty_node, directory):
+    run_import(empty_node, Path(directory, "a file.rdb"), code=2, says="No such file")
+
+
+BAD_FILES = {
+    "is empty": lambda whole: b"",
+    "neither": lambda whole: b"BZh91AY&SY",
+    "too early, in the key 'k'": lambda whole: whole[:-99],
+    "checksum": lambda whole: whole[:-99] + bytes(9) + whole[-90:],
+    "bytes follow": lambda whole: whole * 2,
+    "gzipped data ends": lambda whole: gzip.compress(whole)[:-4],
+    "version 77": lambda whole: b"REDIS0077" + whole[9:],
+    "byte 10: type 99": lambda whole: b"REDIS0009\x63",
+    "too early": lambda whole: b"REDIS0009\0\1k\x81" + b"\xff" * 9,
+    "redis-check-aof": lambda whole: harness.request("MULTI") + harness.request("SET", "k", 1),
+}
+
+
+@pytest.mark.parametrize("cause", BAD_FILES)
+def test_a_bad_file_is_refused_before_any_write(empty_node, whole_file, directory, cause):
+    file = Path(directory, "a file.rdb")
+    file.write_bytes(BAD_FILES[cause](whole_file))
+    run_import(empty_node, file, code=74, says=cause)
+    assert empty_node.connect().call("DBSIZE") == 0, "the import has written"
+
+
+def test_a_module_type_is_reported_or_skipped(binary, directory):
     node, mneme = node_and_client(binary)
-    file = Path(harness.temporary_directory(), "a file.rdb")
-    run_import(node, file, code=2, says="No such file")
-    for data, cause in [(b"", "is empty"), (b"BZh91AY&SY", "neither"), (whole[:-99], "too early, in the key 'k'"),
-                        (whole[:-99] + bytes(9) + whole[-90:], "checksum"), (whole * 2, "bytes follow"),
-                        (gzip.compress(whole)[:-4], "gzipped data ends"), (b"REDIS0077" + whole[9:], "version 77"),
-                        (b"REDIS0009\x63", "byte 10: type 99"), (b"REDIS0009\0\1k\x81" + b"\xff" * 9, "too early"),
-                        (harness.request("MULTI") + harness.request("SET", "k", 1), "redis-check-aof")]:
-        file.write_bytes(data)
-        run_import(node, file, code=74, says=cause)
-        require(mneme.call("DBSIZE") == 0, f"a file that fails with '{cause}' has written")
+    file = Path(directory, "a file.rdb")
     file.write_bytes(b"REDIS0009\7\1m\1\5\1x\0" + b"\xfc\1" + bytes(7) + b"\0\1e\0" + b"\0\1k\1v\xff" + bytes(8))
     for flags in (["--dry-run"], []):
         report = run_import(node, file, "--json", *flags, code=1, says="module type")
-        require((report["keys"], report["expired_keys"], mneme.call("DBSIZE")) == (1, 1, 1 - len(flags)), str(report))
+        assert (report["keys"], report["expired_keys"], mneme.call("DBSIZE")) == (1, 1, 1 - len(flags)), str(report)
     run_import(node, file, "--replace", "--skip-unknown", says="skipped 1 key")
+
+
+def test_a_redis_conf_is_translated_into_flags(binary, directory):
+    file = Path(directory, "redis.conf")
     file.write_text("# Redis\r\nport 6380\r\nmaxmemory 1000000\r\nrequirepass s3cret\r\n")
     said = harness.run([binary, "node", "--config", file]).stderr
-    require("--listen 127.0.0.1:6380 --max-memory 1000000b" in said and "s3cret" not in said, said)
+    assert "--listen 127.0.0.1:6380 --max-memory 1000000b" in said and "s3cret" not in said, said
 
 
-def append_only_files(binary):
+def test_append_only_files_are_replayed(binary):
     redis = filled_redis("--appendonly", "yes", "--appendfsync", "no")
     node, mneme = node_and_client(binary, "--shards", "3")
     for rewrites in (False, True):
@@ -184,7 +214,7 @@ def append_only_files(binary):
         mneme.call("FLUSHALL")
 
 
-def users_and_commands(binary):
+def test_users_come_along_and_missing_commands_are_named(binary):
     redis = Redis()
     redis.pipeline([["ACL", "SETUSER", "app", "on", ">s3cret", "~a*", "+@read", "(~b*", "+set)"], ["PFSELFTEST"],
                     ["ACL", "SETUSER", "open", "on", "nopass"]])
@@ -194,65 +224,57 @@ def users_and_commands(binary):
     file = Path(harness.temporary_directory(), "users.acl")
     file.write_text("user filed on >s3cret\r\n\r\nuser wrong on s3cret\r\n", encoding="utf-8-sig")
     run_import(node, redis.url, "--acl-file", file, code=1, says="rule number 2")
-    require(mneme.ask("AUTH", "open", "x").startswith(b"-"), "a user without a password is switched off")
+    assert mneme.ask("AUTH", "open", "x").startswith(b"-"), "a user without a password is switched off"
     mneme.pipeline([["AUTH", "filed", "s3cret"], ["AUTH", "app", "s3cret"], ["SET", "b", 1]])
-    require(mneme.ask("SET", "a", 1).startswith(b"-NOPERM"), "the rules have come along")
+    assert mneme.ask("SET", "a", 1).startswith(b"-NOPERM"), "the rules have come along"
     redis.call("ACL", "SETUSER", "default", "-psync")
-    Connection(node.port).call("FLUSHALL")
+    node.connect().call("FLUSHALL")
     run_import(node, redis.url, "--follow", code=69, says="without --follow")
 
 
-def work(client, job):
-    """Adds two jobs and completes one, so each lost or repeated write shows in a list or a counter."""
-    client.pipeline([["LPUSH", "waiting", 2 * job, 2 * job + 1], ["BLMOVE", "waiting", "active", "RIGHT", "LEFT", 1],
-                     ["EVAL", "redis.call('rpush', 'done', redis.call('rpop', KEYS[1]))", 1, "active"],
-                     ["MULTI"], ["INCR", "completed"], ["HINCRBY", f"stats:{job % 50}", "runs", 1],
-                     ["XADD", "events", "MAXLEN", "~", 200, "*", "job", job], ["PUBLISH", "news", job], ["EXEC"],
-                     ["XREADGROUP", "GROUP", "g", f"c{job % 3}", "STREAMS", "events", ">"],
-                     ["SET", "lease", job, "PX", YEAR_MS]])
+def work(job):
+    """Commands that add two jobs and complete one, so each lost or repeated write shows in a list or a counter."""
+    return [["LPUSH", "waiting", 2 * job, 2 * job + 1], ["BLMOVE", "waiting", "active", "RIGHT", "LEFT", 1],
+            ["EVAL", "redis.call('rpush', 'done', redis.call('rpop', KEYS[1]))", 1, "active"],
+            ["MULTI"], ["INCR", "completed"], ["HINCRBY", f"stats:{job % 50}", "runs", 1],
+            ["XADD", "events", "MAXLEN", "~", 200, "*", "job", job], ["PUBLISH", "news", job], ["EXEC"],
+            ["XREADGROUP", "GROUP", "g", f"c{job % 3}", "STREAMS", "events", ">"],
+            ["SET", "lease", job, "PX", YEAR_MS]]
 
 
-def job_queue(binary):
+def test_a_busy_job_queue_is_followed_through_crashes(start_cluster):
     redis = filled_redis("--repl-backlog-size", "64mb")
     redis.call("XGROUP", "CREATE", "events", "g", 0, "MKSTREAM")
-    cluster = harness.Cluster(binary, shards=16, balance=True).start()
+    cluster = start_cluster(shards=16, balance=True)
     first, second, _ = cluster.nodes
-    mneme, stopped = Connection(second.port), threading.Event()
-
-    def keep_working():
-        client, job = Connection(redis.port), 0
-        while not stopped.wait(0.005):
-            work(client, job := job + 1)
+    mneme = second.connect()
 
     def catches_up():
         goal = redis.call("LLEN", "done") + 20
         following.wait_for(lambda _: (reply := mneme.ask("LLEN", "done"))[:1] == b":" and int(reply[1:]) > goal)
 
-    worker = threading.Thread(target=keep_working, daemon=True)
-    worker.start()
-    following = Following(first, redis.url)
-    catches_up()
-    first.kill()
-    catches_up()
-    first.started()
-    following.process.kill()
-    following = Following(second, redis.url)
-    catches_up()
-    redis.call("CLIENT", "KILL", "TYPE", "replica")
-    catches_up()
-    stopped.set()
-    worker.join(30)
+    with busy(redis, work, pause=0.005):
+        following = Following(first, redis.url)
+        catches_up()
+        first.kill()
+        catches_up()
+        first.started()
+        following.process.kill()
+        following = Following(second, redis.url)
+        catches_up()
+        redis.call("CLIENT", "KILL", "TYPE", "replica")
+        catches_up()
     log_read_counts(redis)
     following.finish()
-    require(b"sync_full:1\r" in redis.call("INFO"), "the keys were copied once")
+    assert b"sync_full:1\r" in redis.call("INFO"), "the keys were copied once"
     require_equal(mneme, redis)
     require_equal(exported(second), redis)
-    work(mneme, 0)
+    mneme.pipeline(work(0))
 
 
-def drawn_commands(binary):
+def test_drawn_commands_leave_equal_data(binary):
     """Whatever form the source gives a write for its replicas, the cluster must end with the same data."""
-    redis = Redis("--repl-diskless-sync-delay", 0)
+    redis = Redis()
     node, _ = node_and_client(binary, "--shards", "3")
     following = Following(node, redis.url)
     generator = Generator(1, list(generators.load(None, None)), False)
@@ -266,30 +288,30 @@ def drawn_commands(binary):
     following.finish()
 
 
-def expiry_during_a_comparison(binary):
+def test_verify_ignores_a_key_that_has_expired_on_the_source(binary):
     """A key that has expired on the source is no difference, although the cluster waits for its DEL."""
-    redis = Redis("--repl-diskless-sync-delay", 0, "--enable-debug-command", "yes")
+    redis = Redis("--enable-debug-command", "yes")
     node, mneme = node_and_client(binary)
     following = Following(node, redis.url)
     redis.pipeline([["DEBUG", "SET-ACTIVE-EXPIRE", 0], ["SET", "kept", 1, "PX", YEAR_MS], ["SET", "brief", 1, "PX", 1]])
     following.catches_up(redis)
     with following.paused():
         wait_until(lambda: redis.call("EXISTS", "brief") == 0, 20, "the key has expired")
-        require(mneme.call("DBSIZE") == 2, "the cluster still stores the key")
+        assert mneme.call("DBSIZE") == 2, "the cluster still stores the key"
         run_import(node, redis.url, "--verify", says="only in the cluster: 0")
         redis.call("DEL", "kept")
         run_import(node, redis.url, "--verify", code=1, says="only in the cluster: 1")
     following.finish()
 
 
-def lost_backlog(binary):
+def test_an_import_does_not_resume_after_the_backlog_is_lost(binary):
     redis = Redis("--repl-backlog-size", "16kb", "--repl-diskless-sync", "no")
     redis.call("SET", "k", 1, "PX", YEAR_MS)
     node, mneme = node_and_client(binary)
     Following(node, redis.url).process.kill()
     run_import(node, redis.url, "--verify", says="is not finished")
     done = harness.run([binary, "export", "/dev/null", "--node", f"127.0.0.1:{node.port}"])
-    require(done.returncode == 69 and "--finish" in done.stderr, f"held times are exported: {done}")
+    assert done.returncode == 69 and "--finish" in done.stderr, f"held times are exported: {done}"
     wait_until(lambda: b"connected_slaves:0" in redis.call("INFO"), 20, "the source has lost its replica")
     redis.pipeline([["SET", "long", "x" * 20000]] * 50)
     run_import(node, redis.url, "--follow", code=69, says="backlog")
@@ -298,8 +320,8 @@ def lost_backlog(binary):
     run_import(node, redis.url, "--follow", code=69, says="not empty")
 
 
-def refused_writes(binary):
-    redis = Redis("--repl-diskless-sync-delay", 0)
+def test_refused_writes_are_reported_also_after_a_restart(binary):
+    redis = Redis()
     node, mneme = node_and_client(binary)
     mneme.call("FUNCTION", "LOAD", LIBRARY.replace("7", "6"))
     following = Following(node, redis.url)
@@ -319,10 +341,10 @@ def refused_writes(binary):
     following.process.send_signal(signal.SIGINT)
     following.ends(1, "an earlier run")
     require_contents(mneme, contents(redis))
-    require(mneme.call("FCALL", "f", 0) == 7, "the library of the source has replaced that of the cluster")
+    assert mneme.call("FCALL", "f", 0) == 7, "the library of the source has replaced that of the cluster"
 
 
-def following_a_cluster(binary):
+def test_a_later_import_of_a_redis_cluster_replaces_the_earlier_one(binary):
     buses = harness.free_ports(2)
     first, second = masters = [Redis("--cluster-enabled", "yes", "--cluster-port", bus, "--repl-diskless-sync-delay", 0)
                                for bus in buses]
@@ -340,7 +362,7 @@ def following_a_cluster(binary):
     require_contents(mneme, {b"a": (b"1", 0), b"b": (b"2", 0)})
 
 
-def failover_of_the_source(binary):
+def test_an_import_follows_the_failover_of_a_redis_cluster(binary):
     buses = harness.free_ports(2)
     master, replica = [Redis("--cluster-enabled", "yes", "--cluster-port", bus, "--repl-diskless-sync-delay", 0,
                              "--cluster-node-timeout", 3000) for bus in buses]
@@ -361,11 +383,3 @@ def failover_of_the_source(binary):
     following.wait_for(lambda _: mneme.call("GET", "n") == b"3")
     following.finish()
     require_contents(mneme, {b"m": (b"1", 0), b"n": (b"3", 0)})
-
-
-TESTS = (rdb_files, comparison_of_times_and_functions, values_beyond_a_reply, fields_that_expire, bad_files,
-         append_only_files, users_and_commands, job_queue, drawn_commands, expiry_during_a_comparison, lost_backlog,
-         refused_writes, following_a_cluster, failover_of_the_source)
-
-if __name__ == "__main__":
-    harness.main(lambda binary, arguments: run_tests(TESTS, binary, arguments), 230)

@@ -1,7 +1,4 @@
-#!/usr/bin/python3
 """An import has the rules of a replica, leaves its source alone, and says "safe" only when that is true.
-
-    tests/real/import_follow.py build/release/mneme [--server PROGRAM] [TEST...]
 
 A test that needs a command which the server lacks says so, and is skipped.
 """
@@ -9,13 +6,17 @@ import signal
 import time
 from pathlib import Path
 
+import pytest
+
 import harness
-from harness import Connection, require, wait_until
+from harness import Connection, wait_until
 from support.contents import contents, require_contents
 from support.imports import Following, node_and_client, run_import
 from support.redis_servers import (FLAGS, PATIENCE, Member, Redis, await_cluster, await_replica, folder_of, knows,
                                    move_slot, replica_of)
 from support.sample_data import YEAR_MS
+
+pytestmark = pytest.mark.usefixtures("server")
 
 
 def followed(binary, *flags):
@@ -29,7 +30,7 @@ def lines(text):
     return [line.split() for line in text.strip().splitlines()]
 
 
-def forms_in_a_log(binary):
+def test_newer_forms_in_a_log_are_applied_or_reported(binary):
     """As Valkey 9.1 and Redis 8.8 write them. The time 1500 has long passed."""
     later = int(time.time() * 1000) + YEAR_MS
     file = Path(harness.temporary_directory(), "appendonly.aof")
@@ -51,9 +52,9 @@ def forms_in_a_log(binary):
     run_import(node, file, "--dry-run", says="lacks no command")
     run_import(node, file)
     renewed, ended, lasting = mneme.call("HPEXPIRETIME", "h", "FIELDS", 3, "renewed", "ended", "px")
-    require(abs(renewed - later) < 60_000 and (ended, lasting) == (-2, -1), f"{renewed} {ended} {lasting}")
-    require(mneme.pipeline([["HGET", "h", "px"], ["GET", "k"], ["XRANGE", "s", "-", "+"]])
-            == [b"1", b"v", [[b"2-0", [b"limit", b"keepref"]]]], "all writes are applied")
+    assert abs(renewed - later) < 60_000 and (ended, lasting) == (-2, -1), f"{renewed} {ended} {lasting}"
+    assert (mneme.pipeline([["HGET", "h", "px"], ["GET", "k"], ["XRANGE", "s", "-", "+"]])
+            == [b"1", b"v", [[b"2-0", [b"limit", b"keepref"]]]]), "all writes are applied"
     mneme.call("FLUSHALL")
     file.write_bytes(b"".join(harness.request(*words) for words in lines("""
         BITOP DIFF d a b
@@ -62,10 +63,10 @@ def forms_in_a_log(binary):
         SORT a BY w* ALPHA STORE ties""")))
     for flags in (["--dry-run"], []):
         report = run_import(node, file, "--json", *flags, code=1)
-        require([one["key"] for one in report["refused"] + report["inexact"]] == ["d", "s", "z", "ties"], str(report))
+        assert [one["key"] for one in report["refused"] + report["inexact"]] == ["d", "s", "z", "ties"], str(report)
 
 
-def writes_that_mneme_cannot_repeat(binary):
+def test_keys_are_fetched_after_writes_that_mneme_cannot_repeat(binary):
     """The server refuses those that it lacks."""
     redis, mneme, following = followed(binary)
     redis.call("SADD", "set", *(f"m{i}" for i in range(300)))
@@ -88,7 +89,7 @@ def writes_that_mneme_cannot_repeat(binary):
     require_contents(mneme, contents(redis))
 
 
-def documents_in_a_log(binary):
+def test_json_writes_in_a_log_are_refused_where_modules_differ(binary):
     """The keys from `last` on get other results from RedisJSON than from valkey-json."""
     later = int(time.time() * 1000) + YEAR_MS
     writes = lines(f"""
@@ -127,19 +128,19 @@ def documents_in_a_log(binary):
         mneme.call("FLUSHALL")
         file.write_bytes(base + b"".join(harness.request(*words) for words in commands))
         return {one["key"] for one in run_import(node, file, "--json", code=code)["refused"]}
-    require(refused(writes, code=0) == set(), "all modules agree on these writes")
-    require(mneme.call("JSON.GET", "k") == b'{"a":5,"b":[1,2],"c":"xy","e":[]}', "the writes are applied")
+    assert refused(writes, code=0) == set(), "all modules agree on these writes"
+    assert mneme.call("JSON.GET", "k") == b'{"a":5,"b":[1,2],"c":"xy","e":[]}', "the writes are applied"
     run_import(node, file, "--dry-run", says="lacks no command")
     keys = refused(writes + disputed + unknown)
-    require(keys == {"last", "secret", "patch", "timed", "all", "deep", "large", "trimmed"}, f"the report has {keys}")
+    assert keys == {"last", "secret", "patch", "timed", "all", "deep", "large", "trimmed"}, f"the report has {keys}"
     of_redis_8 = b"REDIS0012\xfa\x09redis-ver\x058.2.0\xfa\x08aof-base\xc0\x01\xff" + bytes(8)
-    require(refused(disputed, of_redis_8, code=0) == set(), "the module of Redis 8 is known")
+    assert refused(disputed, of_redis_8, code=0) == set(), "the module of Redis 8 is known"
     for flags, says in ((["--for", "valkey-9.1"], "Valkey needs the module valkey-json"), ([], "RedisJSON")):
         done = harness.run([binary, "export", file, "--node", f"127.0.0.1:{node.port}", *flags])
-        require(done.returncode == 0 and "3 JSON documents" in done.stderr and says in done.stderr, str(done))
+        assert done.returncode == 0 and "3 JSON documents" in done.stderr and says in done.stderr, str(done)
 
 
-def documents_of_another_module(binary):
+def test_json_keys_are_fetched_where_modules_differ(binary):
     """The source's JSON commands are those of hashes under other names. So a key that the import fetches is a hash."""
     redis, mneme, following = followed(binary, "--rename-command", "HSET", "JSON.SET",
                                        "--rename-command", "HDEL", "JSON.DEL")
@@ -158,11 +159,11 @@ def documents_of_another_module(binary):
     following.catches_up(redis)
     following.finish()
     fetched = {key for key in mneme.call("KEYS", "*") if mneme.call("TYPE", key) == b"hash"}
-    require(fetched == {b"last", b"timed", b"filtered"}, f"the import has fetched {fetched}")
-    require(mneme.call("JSON.MGET", "plain", "renewed", ".") == [b'{"a":1}', b"2"], "and has repeated the other writes")
+    assert fetched == {b"last", b"timed", b"filtered"}, f"the import has fetched {fetched}"
+    assert mneme.call("JSON.MGET", "plain", "renewed", ".") == [b'{"a":1}', b"2"], "and has repeated the other writes"
 
 
-def a_source_that_refuses_dump(binary):
+def test_a_key_that_cannot_be_fetched_is_reported(binary):
     redis, _, following = followed(binary)
     redis.pipeline(lines("ACL SETUSER default -dump\nSADD set a b\nSORT set BY none* ALPHA STORE ties"))
     following.wait_for(lambda text: "except those of the warnings" in text and "'ties'" in text)
@@ -170,10 +171,10 @@ def a_source_that_refuses_dump(binary):
     following.ends(1, "lacks 1 write")
 
 
-def fields_that_are_renewed(binary):
+def test_renewed_fields_do_not_expire(binary):
     redis = Redis(*FLAGS)
     if not knows(redis, "hsetex"):
-        return "needs Valkey 9 or Redis 8"
+        pytest.skip("needs Valkey 9 or Redis 8")
     many = [word for i in range(3000) for word in (i, "v" * 300)]
     redis.pipeline([["HSETEX", "large", "PX", YEAR_MS, "FIELDS", 3000, *many], ["HSET", "copied", "other", 1],
                     ["HSETEX", "copied", "PX", YEAR_MS, "FIELDS", 1, 2999, "v"]])
@@ -189,14 +190,14 @@ def fields_that_are_renewed(binary):
         return {round(mneme.call("HPTTL", key, "FIELDS", 1, 2999)[0] / YEAR_MS)
                 for key in ("large", "copied", "restored", "late")}
     following.catches_up(redis)
-    require(years() == {1}, f"no field has expired, and reads show the true times: {years()}")
+    assert years() == {1}, f"no field has expired, and reads show the true times: {years()}"
     following.restarted().finish()
-    require(years() == {1}, f"all times are released: {years()}")
-    require(max(mneme.call("HPTTL", "large", "FIELDS", 3000, *range(3000))) < 2 * YEAR_MS, "also in a large hash")
+    assert years() == {1}, f"all times are released: {years()}"
+    assert max(mneme.call("HPTTL", "large", "FIELDS", 3000, *range(3000))) < 2 * YEAR_MS, "also in a large hash"
     require_contents(mneme, contents(redis))
 
 
-def expiries_are_no_writers(binary):
+def test_expiries_do_not_count_as_writers(binary):
     redis, _, following = followed(binary)
     redis.ask_all([words for i in range(1, 3000) for words in (
         ["SET", i, 1, "PX", 100 * i], ["HSETEX", f"h{i // 2}", "PX", 100 * i, "FIELDS", 1, i, 1])])
@@ -204,10 +205,10 @@ def expiries_are_no_writers(binary):
     following.finish()
 
 
-def unknown_types(binary):
+def test_unknown_types_are_reported_or_skipped(binary):
     redis = Redis(*FLAGS)
     if not knows(redis, "arset"):
-        return "needs Redis 8.8"
+        pytest.skip("needs Redis 8.8")
     redis.pipeline([["ARSET", "array", 5, "short", 7, 1.5, "long" * 20], ["ARINSERT", "array", "x"], ["SET", "k", 1],
                     ["VADD", "vectors", "VALUES", 2, 1, 1, "e"], ["SET", "replaced", 1], ["SAVE"]])
     node, mneme = node_and_client(binary)
@@ -222,7 +223,7 @@ def unknown_types(binary):
     require_contents(mneme, {b"k": (b"1", 0)})
 
 
-def users_that_change(binary):
+def test_changes_of_users_are_followed(binary):
     redis, mneme, following = followed(binary)
     lacking = "-delex" if knows(redis, "delex") else "-cluster|bumpepoch"
     redis.pipeline([["ACL", "SETUSER", name, "on", ">old", "~*", "+@all"] for name in ("changed", "deleted")])
@@ -233,18 +234,18 @@ def users_that_change(binary):
     following.finish()
     for name, password, reply in (("deleted", "old", b"-"), ("changed", "old", b"-"), ("changed", "new", b"+"),
                                   ("added", "new", b"+")):
-        require(mneme.ask("AUTH", name, password)[:1] == reply, f"AUTH {name} {password}")
+        assert mneme.ask("AUTH", name, password)[:1] == reply, f"AUTH {name} {password}"
     mneme.pipeline([["INCR", "b"], ["SET", "a", 1]])
-    require(all(b"NOPERM" in reply for reply in mneme.ask_all([["SET", "b", 1], ["CAS", "b", 1, 2]])), "SET is denied")
+    assert all(b"NOPERM" in reply for reply in mneme.ask_all([["SET", "b", 1], ["CAS", "b", 1, 2]])), "SET is denied"
 
 
-def a_source_that_evicts(binary):
+def test_a_dry_run_warns_of_a_source_that_evicts(binary):
     redis = Redis("--maxmemory", "1gb", "--maxmemory-policy", "allkeys-lru")
     done = harness.run([binary, "import", redis.url, "--dry-run", "--json"])
-    require("evicts keys (allkeys-lru)" in done.stderr and harness.as_json(done.stdout)["source_evicts"], str(done))
+    assert "evicts keys (allkeys-lru)" in done.stderr and harness.as_json(done.stdout)["source_evicts"], str(done)
 
 
-def failover_picks_the_real_replica(binary):
+def test_failover_picks_the_real_replica(binary):
     master, mneme, following = followed(binary)
     master.pipeline([["INCR", "n"], ["FAILOVER"], ["INCR", "n"]])
     following.wait_for(lambda text: "aborted the failover" in text)
@@ -252,7 +253,7 @@ def failover_picks_the_real_replica(binary):
     replica.process.send_signal(signal.SIGSTOP)
     master.call("INCR", "n")
     following.catches_up(master)
-    require(master.call("WAIT", 1, 500) == 0, "WAIT does not count the import")
+    assert master.call("WAIT", 1, 500) == 0, "WAIT does not count the import"
     master.call("FAILOVER")
     following.wait_for(lambda text: "failing over" in text.rpartition("switch")[2])
     replica.process.send_signal(signal.SIGCONT)
@@ -263,17 +264,17 @@ def failover_picks_the_real_replica(binary):
     require_contents(mneme, contents(replica))
 
 
-def the_import_is_no_good_replica(binary):
+def test_the_source_does_not_count_the_import_as_a_replica(binary):
     master, _, following = followed(binary, "--shutdown-timeout", 3600)
     master.call("CONFIG", "SET", "min-replicas-to-write", 1)
     following.wait_for(lambda _: master.ask("INCR", "n").startswith(b"-NOREPLICAS"))
     master.pipeline([["CONFIG", "SET", "min-replicas-to-write", 0], ["INCR", "n"]])
     following.catches_up(master)
     master.process.terminate()
-    require(master.process.wait(PATIENCE) == 0, "the source does not wait for the import")
+    assert master.process.wait(PATIENCE) == 0, "the source does not wait for the import"
 
 
-def under_sentinel(binary):
+def test_an_import_follows_a_failover_by_sentinel(binary):
     master = Redis(*FLAGS)
     replica = replica_of(master)
     folder, port = Path(harness.temporary_directory()), harness.free_ports(1)[0]
@@ -294,11 +295,11 @@ def under_sentinel(binary):
     promoted.call("SET", "after", 1)
     following.catches_up(promoted)
     following.finish()
-    require(len(sentinel.call("SENTINEL", "REPLICAS", "m")) == 1, "Sentinel knows only the real replica")
+    assert len(sentinel.call("SENTINEL", "REPLICAS", "m")) == 1, "Sentinel knows only the real replica"
     require_contents(mneme, contents(promoted))
 
 
-def two_masters(binary):
+def test_a_switch_is_not_safe_while_there_are_two_masters(binary):
     master = Redis(*FLAGS)
     replica = replica_of(master)
     node, mneme = node_and_client(binary)
@@ -309,7 +310,7 @@ def two_masters(binary):
     replica.call("ACL", "SETUSER", "default", "-info")
     following = following.restarted()
     following.wait_for(lambda text: "may be a master now" in text)
-    require("is safe" not in following.log.read_text(), "a new import remembers the replica")
+    assert "is safe" not in following.log.read_text(), "a new import remembers the replica"
     replica.call("ACL", "SETUSER", "default", "+info")
     master.process.kill()
     following.catches_up(replica)
@@ -317,7 +318,7 @@ def two_masters(binary):
     require_contents(mneme, {b"kept": (b"1", 0)})
 
 
-def a_source_that_restarts_with_less(binary):
+def test_a_source_that_restarts_with_less_erases_nothing(binary):
     redis, mneme, following = followed(binary)
     following.wait_for(lambda _: redis.ask("SAVE") == b"+OK\r\n")
     redis.call("SET", "unsaved", 1)
@@ -327,10 +328,10 @@ def a_source_that_restarts_with_less(binary):
     harness.start(redis.process.args, following.log.with_name("redis"))
     following.ends(69, "as after a restart")
     run_import(following.node, redis.url.replace("127.0.0.1", "localhost"), "--follow", code=69, says="a restart")
-    require(mneme.call("EXISTS", "first", "unsaved") == 2, "the cluster keeps the only copy")
+    assert mneme.call("EXISTS", "first", "unsaved") == 2, "the cluster keeps the only copy"
 
 
-def slots_that_move(binary):
+def test_an_import_fails_when_slots_move(binary):
     giver = Member([], slots=(0, 16383))
     taker = Member([giver])
     node, mneme = node_and_client(binary)
@@ -343,15 +344,6 @@ def slots_that_move(binary):
             move_slot(giver, taker, giver.call("CLUSTER", "KEYSLOT", tag), is_atomic)
             following.process.send_signal(signal.SIGINT)
         following.ends(69, "slots of the source move")
-        require("at the cluster now" not in following.log.read_text(), "the import has not told the clients to switch")
+        assert "at the cluster now" not in following.log.read_text(), "the import has not told the clients to switch"
         run_import(node, "--finish", code=1, says="lacks keys")
         mneme.call("FLUSHALL")
-
-
-TESTS = (forms_in_a_log, writes_that_mneme_cannot_repeat, documents_in_a_log, documents_of_another_module,
-         a_source_that_refuses_dump, fields_that_are_renewed, expiries_are_no_writers, unknown_types, users_that_change,
-         a_source_that_evicts, failover_picks_the_real_replica, the_import_is_no_good_replica, under_sentinel,
-         two_masters, a_source_that_restarts_with_less, slots_that_move)
-
-if __name__ == "__main__":
-    harness.main(lambda binary, arguments: run_tests(TESTS, binary, arguments), 300)

@@ -1,18 +1,16 @@
-#!/usr/bin/python3
 """Seeded migrations from a source that fails over, reshards and lags while it gets generated commands.
-
-    tests/real/import_from_changing_source.py build/release/mneme [--server PROGRAM] [--seeds FIRST LAST]
 
 Each must end with equal data on both sides. Only after moved slots may the import fail, and it must then say why.
 A seed fixes the commands and the faults, but not their timing. Even seeds have a Redis Cluster.
+The seeds are 1 to 12. --seed=N runs only that one; with --rounds=COUNT it is the first of so many.
 """
-import argparse
 import random
-import shutil
 import time
 
+import pytest
+
 import harness
-from harness import Connection, require, wait_until
+from harness import Connection, wait_until
 from support import generators
 from support.contents import READERS
 from support.imports import Following
@@ -31,6 +29,8 @@ TEMPLATES = """SET {s} {n} PX {ms}; PEXPIRE {s} {ms}; INCR {s}; SET {s} {n} IFNE
     SADD {{t}}ties m{n} n{ms}; SORT {{t}}ties BY {{t}}none* ALPHA STORE {{t}}sorted; RPOPLPUSH {{t}}sorted {{t}}taken
     GEOADD {{t}}places 1.{n} 2.{ms} p{n}; GEOSEARCHSTORE {{t}}near {{t}}places FROMLONLAT 1 2 BYRADIUS 90 km STOREDIST
     COPY {s} {s2} REPLACE; RPUSH {{t}}all {n}; INCR {{t}}count""".replace("\n", ";").split(";")
+
+pytestmark = pytest.mark.usefixtures("server")
 
 
 def years(ms):
@@ -206,23 +206,15 @@ class Migration:
                 theirs[database, key] = value_of(self.replica, key)
         wrong = [f"{key}: {str(ours.get(key))[:400]}, not {str(theirs.get(key))[:400]}"
                  for key in {*ours, *theirs} if ours.get(key) != theirs.get(key)]
-        require(theirs and not wrong, "\n".join([*wrong, self.following.log.read_text()]))
+        assert theirs and not wrong, "\n".join([*wrong, self.following.log.read_text()])
         return f"{len(theirs)} keys are equal"
 
 
-def test(binary, arguments):
-    parser = argparse.ArgumentParser()
-    parser.add_argument("--server", default=Redis.program)
-    parser.add_argument("--seeds", type=int, nargs=2, default=(1, 12))
-    options = parser.parse_args(arguments)
-    Redis.program = options.server
-    if not shutil.which(Redis.program):
-        return f"{Redis.program} is not installed"
-    for seed in range(options.seeds[0], options.seeds[1] + 1):
-        print(f"seed {seed}", flush=True)
-        print(f"seed {seed}: {Migration(binary, seed).run(moves_slots=seed % 6 == 0)}", flush=True)
-        harness.clean_up()
+def pytest_generate_tests(metafunc):
+    first, count = map(metafunc.config.getoption, ("seed", "rounds"))
+    first, count = (1, count or 12) if first is None else (first, count or 1)
+    metafunc.parametrize("seed", range(first, first + count))
 
 
-if __name__ == "__main__":
-    harness.main(test, 600)
+def test_an_import_ends_with_equal_data_or_names_the_moved_slots(binary, seed):
+    print(Migration(binary, seed).run(moves_slots=seed % 6 == 0))

@@ -1,28 +1,27 @@
-#!/usr/bin/python3
 """Moves keys of all types and encodings between Redis and Mneme, by MIGRATE, DUMP, RESTORE and `mneme import`.
 
-    tests/real/migration.py build/release/mneme [--server PROGRAM] [TEST...]
-
-PROGRAM takes the place of redis-server: another release, or valkey-server.
+--server=PROGRAM takes the place of redis-server: another release, or valkey-server.
 """
-import argparse
 import os
 import random
-import shutil
 import signal
 import subprocess
 from pathlib import Path
 
+import pytest
+
 import harness
-from harness import Connection, require, wait_until
+from harness import wait_until
 from support.certificates import Authority
 from support.contents import contents, require_contents
 from support.imports import drafts, import_command, node_and_client, run_import
 from support.redis_servers import Redis
 from support.sample_data import DISPUTED_WORD, LONG_WORDS, YEAR_MS, collections, fill, stream
 
+pytestmark = pytest.mark.usefixtures("server")
 
-def there_and_back(binary):
+
+def test_migrate_dump_and_restore_keep_all_types(binary):
     redis = Redis("--sanitize-dump-payload", "yes")
     node, mneme = node_and_client(binary)
     fill(redis)
@@ -38,13 +37,13 @@ def there_and_back(binary):
     require_contents(redis, expected)
 
 
-def export_for_each_server(binary):
+def test_an_export_has_the_form_that_its_server_reads(binary):
     node, mneme = node_and_client(binary)
     folder = harness.temporary_directory()
 
     def export(*words, code=0, says=""):
         done = harness.run([binary, "export", f"{folder}/dump.rdb", "--node", f"127.0.0.1:{node.port}", *words])
-        require(done.returncode == code and says in done.stderr, str(done))
+        assert done.returncode == code and says in done.stderr, str(done)
 
     def loaded():
         redis = Redis("--dir", folder, "--sanitize-dump-payload", "yes")
@@ -59,15 +58,15 @@ def export_for_each_server(binary):
     for entry in entries:
         mneme.pipeline([["DEL", "s"], ["XADD", "s", "*", *entry]])
         export(code=2, says="name the server with --for")
-        require(os.listdir(folder) == ["dump.rdb"] and Path(folder, "dump.rdb").read_bytes() == whole,
-                "an export that fails leaves the earlier file, and no other")
+        assert os.listdir(folder) == ["dump.rdb"] and Path(folder, "dump.rdb").read_bytes() == whole, (
+            "an export that fails leaves the earlier file, and no other")
     mneme.pipeline([["XADD", "s", "*", *entry] for entry in entries])
     for wrong in "valkey", "valkey-9", "redis-6.2", "other-9.1":
         export("--for", wrong, code=2, says="--for needs")
     for target, suffix in ("redis-8.0", b"\0\xff\xff"), ("Redis 8.10.1", b"\x7f\xff"), ("valkey:9.1", b"\x7f\xff"):
         export("--for", target)
         with open(f"{folder}/dump.rdb", "rb") as file:
-            require(DISPUTED_WORD + suffix in file.read(), f"{target} gets its form")
+            assert DISPUTED_WORD + suffix in file.read(), f"{target} gets its form"
     name, _, release = harness.run([Redis.program, "--version"]).stdout.split()[:3]
     export("--for", f"{name}-{release[2:]}")
     require_contents(loaded(), contents(mneme))
@@ -76,7 +75,7 @@ def export_for_each_server(binary):
     export("--for", "valkey-9.0")
 
 
-def all_databases_and_large_keys(binary):
+def test_all_databases_and_large_keys_are_imported(binary):
     redis = Redis("--databases", 64)
     node, mneme = node_and_client(binary, "--shards", "3")
     fill(redis)
@@ -89,16 +88,16 @@ def all_databases_and_large_keys(binary):
     for flags in ([], ["--scan"]):
         mneme.call("FLUSHALL")
         report = run_import(node, redis.url, "--json", *flags)
-        require((report["snapshot"], report["source_changes"], report["expiring_keys"]) == (not flags, 0, 3),
-                f"the report is {report}")
+        assert (report["snapshot"], report["source_changes"], report["expiring_keys"]) == (not flags, 0, 3), (
+            f"the report is {report}")
         for database in ("0", "40"):
             for client in (redis, mneme):
                 client.call("SELECT", database)
             require_contents(mneme, contents(redis))
-            require(report["databases"][database] == redis.call("DBSIZE"), f"the report is {report}")
+            assert report["databases"][database] == redis.call("DBSIZE"), f"the report is {report}"
 
 
-def refusals(binary):
+def test_an_import_names_what_it_refuses(binary):
     redis = Redis("--databases", 257)
     node, mneme = node_and_client(binary, "--max-memory", "64mb")
     redis.pipeline([["SELECT", 256], ["SET", "k", "v"], ["SELECT", 0], ["SET", "k", "new"], ["SET", "k" * 65536, "v"],
@@ -108,13 +107,13 @@ def refusals(binary):
     run_import(node, f"127.0.0.1:{node.port}", code=2, says="mneme backup")
     redis.call("SWAPDB", 256, 1)
     run_import(node, redis.url, code=69, says="give --replace")
-    require(mneme.call("GET", "k") == b"old", "a refused import has written")
+    assert mneme.call("GET", "k") == b"old", "a refused import has written"
     report = run_import(node, redis.url + "/0", "--replace", "--json", code=1, says="leaves out 1 key")
-    require(sorted(each["key"][:8] for each in report["refused"]) == ["hash\\n", "k" * 8, "list"], str(report))
+    assert sorted(each["key"][:8] for each in report["refused"]) == ["hash\\n", "k" * 8, "list"], str(report)
     require_contents(mneme, {b"k": (b"new", 0), b"other": (b"stays", 0)})
 
 
-def passwords_and_tls(binary):
+def test_a_source_may_need_a_password_and_tls(binary):
     authority = Authority(harness.temporary_directory())
     certificate, key = authority.issue("both")
     port = harness.free_ports(1)[0]
@@ -135,7 +134,7 @@ def passwords_and_tls(binary):
     run_import(node, redis.url, "--replace", env=harness.surroundings({"MNEME_IMPORT_SOURCE_PASSWORD": "s3cret"}))
 
 
-def redis_cluster(binary):
+def test_a_redis_cluster_is_imported_only_while_its_slots_are_stable(binary):
     buses = harness.free_ports(2)
     first, second = masters = [Redis("--cluster-enabled", "yes", "--cluster-port", bus) for bus in buses]
     first.call("CLUSTER", "ADDSLOTSRANGE", 0, 8191)
@@ -153,14 +152,14 @@ def redis_cluster(binary):
     run_import(node, first.url, "--replace", code=69, says="moving slots")
 
 
-def interruption_and_lost_leader(binary):
+def test_an_import_survives_an_interruption_and_a_lost_leader(start_cluster):
     redis = Redis()
     elements = [f"{i:020000}" for i in range(600)]
     redis.call("RPUSH", "list", *elements)
-    cluster = harness.Cluster(binary).start()
+    cluster = start_cluster()
     leader = cluster.leader()
     survivor = next(node for node in cluster.nodes if node is not leader)
-    mneme = Connection(survivor.port)
+    mneme = survivor.connect()
 
     def import_a_part(mark):
         """Lets an import run in short steps, and leaves it stopped after its first pieces."""
@@ -184,25 +183,6 @@ def interruption_and_lost_leader(binary):
     leader.kill()
     process.send_signal(signal.SIGCONT)
     output = process.communicate(timeout=120)[0]
-    require(process.returncode == 0 and ("had 2 changes" in output or not is_midway), f"the import says: {output}")
+    assert process.returncode == 0 and ("had 2 changes" in output or not is_midway), f"the import says: {output}"
     survivor.wait_ready()
     require_contents(mneme, contents(redis))
-
-
-def test(binary, arguments):
-    parser = argparse.ArgumentParser()
-    parser.add_argument("--server", default=Redis.program)
-    parser.add_argument("tests", nargs="*")
-    options = parser.parse_args(arguments)
-    Redis.program = options.server
-    if not shutil.which(Redis.program):
-        return f"{Redis.program} is not installed"
-    for each in (there_and_back, all_databases_and_large_keys, refusals, passwords_and_tls, redis_cluster,
-                 interruption_and_lost_leader, export_for_each_server):
-        if each.__name__ in options.tests or not options.tests:
-            print(each.__name__, flush=True)
-            each(binary)
-
-
-if __name__ == "__main__":
-    harness.main(test, 230)

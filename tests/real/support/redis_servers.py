@@ -1,4 +1,7 @@
 """Redis or Valkey servers: a single one, a master with replicas, and a Redis Cluster."""
+import concurrent.futures
+import contextlib
+import threading
 from pathlib import Path
 
 import harness
@@ -34,6 +37,27 @@ def info(server, section="replication"):
 
 def knows(server, command):
     return server.ask("COMMAND", "INFO", command) not in (b"*1\r\n$-1\r\n", b"*1\r\n*-1\r\n")
+
+
+@contextlib.contextmanager
+def busy(server, commands_of, pause=0.002):
+    """Sends commands_of(0), commands_of(1) and so on to the server, from before the block until its end."""
+    client, stopped = Connection(server.port), threading.Event()
+
+    def keep_writing():
+        number = 1
+        while not stopped.wait(pause):
+            client.pipeline(commands_of(number))
+            number += 1
+
+    with contextlib.closing(client), concurrent.futures.ThreadPoolExecutor(1) as pool:
+        client.pipeline(commands_of(0))
+        writer = pool.submit(keep_writing)
+        try:
+            yield
+        finally:
+            stopped.set()
+        writer.result()
 
 
 def await_replica(replica, master):
