@@ -1,8 +1,4 @@
-#!/usr/bin/python3
-"""Tests that nothing is readable between nodes, with a recording proxy before each of them.
-
-usage: peer_encryption.py MNEME [PART...]
-"""
+"""Tests that nothing is readable between nodes, with a recording proxy before each of them."""
 import contextlib
 import ctypes
 import hashlib
@@ -11,8 +7,10 @@ import socket
 import struct
 import threading
 
+import pytest
+
 import harness
-from harness import Connection, Node, require, wait_until
+from harness import Node, wait_until
 
 GREETING_BYTES = 64
 OWN_PROCESSOR = {"x86_64": 1, "aarch64": 2}.get(os.uname().machine, 3)  # see core/protocol/handshake.h
@@ -48,9 +46,16 @@ class Proxy:
         self.address = f"{harness.LOOPBACK}:{self.listener.getsockname()[1]}"
         threading.Thread(target=self.accept, daemon=True).start()
 
+    def close(self):
+        self.listener.shutdown(socket.SHUT_RDWR)  # ends accept(); the relays end with their nodes
+        self.listener.close()
+
     def accept(self):
         while True:
-            near, _ = self.listener.accept()
+            try:
+                near, _ = self.listener.accept()
+            except OSError:
+                return
             try:
                 far = socket.create_connection((harness.LOOPBACK, self.target))
             except OSError:
@@ -73,9 +78,15 @@ class Proxy:
             sink.shutdown(socket.SHUT_RDWR)
 
 
-def behind_proxies(binary, count, flags=(), **options):
+@pytest.fixture
+def start_proxy():
+    with contextlib.ExitStack() as stack:
+        yield lambda port, **options: stack.enter_context(contextlib.closing(Proxy(port, **options)))
+
+
+def behind_proxies(binary, start_proxy, count, flags=(), **options):
     ports = harness.free_ports(count)
-    proxies = [Proxy(port, **options) for port in ports]
+    proxies = [start_proxy(port, **options) for port in ports]
     members = ",".join(f"{id}={proxy.address}" for id, proxy in enumerate(proxies, 1))
     directory = harness.temporary_directory()
     nodes = [Node(binary, directory, id, port, members, flags=["--shards", "1", *flags], listen=True)
@@ -99,11 +110,11 @@ def write_at_once(node, *command):
 def require_unreadable(proxies, secrets):
     for record in (bytes(record) for proxy in proxies for record in proxy.sent + proxy.answered):
         for name, secret in secrets.items():
-            require(secret not in record, f"{name} is readable between nodes")
+            assert secret not in record, f"{name} is readable between nodes"
 
 
-def nothing_is_readable(binary):
-    nodes, proxies = behind_proxies(binary, 3, ["--checkpoint", "1"])
+def test_entries_snapshots_and_joins_are_unreadable(binary, start_proxy):
+    nodes, proxies = behind_proxies(binary, start_proxy, 3, ["--checkpoint", "1"])
     value, password = os.urandom(16).hex().encode(), b"a password of the user"
     digest = hashlib.sha256(password).digest()
     secrets = {"a value": value, "a key": b"name-of-a-key", "a password": password, "its hash": digest,
@@ -113,13 +124,13 @@ def nothing_is_readable(binary):
     for node in nodes:
         client = node.connect(60)
         write_at_once(node, "ACL", "SETUSER", f"app{node.id}", "on", b">" + password)
-        require(client.ask("MSET", "long", value + os.urandom(1 << 20), "short", value) == OK, "MSET succeeds")
-        require(harness.bulk(client.ask("GET", "long")).startswith(value), "a long value comes back")
+        assert client.ask("MSET", "long", value + os.urandom(1 << 20), "short", value) == OK, "MSET succeeds"
+        assert harness.bulk(client.ask("GET", "long")).startswith(value), "a long value comes back"
     for node in nodes:
-        require(node.connect(60).ask("SAVE") == OK, "each node has a checkpoint")
+        assert node.connect(60).ask("SAVE") == OK, "each node has a checkpoint"
 
     port = harness.free_ports(1)[0]
-    proxies.append(Proxy(port))
+    proxies.append(start_proxy(port))
     fourth = Node(binary, harness.temporary_directory(), 4, port, join=proxies[0].address,
                   flags=["--advertise", proxies[3].address]).started(60)
     wait_until(lambda: harness.run([binary, "cluster", "copies", "4", "--node", nodes[0].address]).returncode == 0, 60,
@@ -130,11 +141,9 @@ def nothing_is_readable(binary):
     sizes = {purpose: 0 for purpose in (CONTROL, BULK, JOIN)}
     for record in (record for proxy in proxies for record in proxy.sent if len(record) > GREETING_BYTES):
         sizes[record[GREETING_BYTES]] += len(record)
-    require(min(sizes[CONTROL], sizes[BULK]) > 1 << 20 and sizes[JOIN] > 0,
-            f"entries, a snapshot and a join have passed the proxies: {sizes}")
+    assert min(sizes[CONTROL], sizes[BULK]) > 1 << 20 and sizes[JOIN] > 0, (
+        f"entries, a snapshot and a join have passed the proxies: {sizes}")
     require_unreadable(proxies, secrets)
-    for node in (*nodes, fourth):
-        node.kill()
 
 
 def answer_to_greeting(node, lowest, highest, processor):
@@ -146,32 +155,20 @@ def answer_to_greeting(node, lowest, highest, processor):
         return head + receive(connection, 1024) if is_refusal else head
 
 
-def a_node_that_cannot_encrypt_is_refused(binary):
-    node = Node(binary, harness.temporary_directory()).started()
-    require(b"stop all nodes" in answer_to_greeting(node, 5, 5, 0), "release bb8e799 is refused, and told what to do")
-    require(answer_to_greeting(node, 5, 6, OWN_PROCESSOR)[6:10] == struct.pack("<HH", 6, 6),
-            "release d3d1687 gets a greeting")
-    node.kill()
+def test_a_node_that_cannot_encrypt_is_refused(start_node):
+    node = start_node()
+    assert b"stop all nodes" in answer_to_greeting(node, 5, 5, 0), "release bb8e799 is refused, and told what to do"
+    assert answer_to_greeting(node, 5, 6, OWN_PROCESSOR)[6:10] == struct.pack("<HH", 6, 6), (
+        "release d3d1687 gets a greeting")
 
 
-def a_changed_greeting_fails_the_proofs(binary):
-    nodes, proxies = behind_proxies(binary, 2, change=lowered)
+def test_a_changed_greeting_fails_the_proofs(binary, start_proxy):
+    nodes, proxies = behind_proxies(binary, start_proxy, 2, change=lowered)
     for proxy in proxies:
         wait_until(lambda: sum(b"another cluster secret" in answer for answer in list(proxy.answered)) >= 3, 60,
                    "the proofs fail, also when the nodes try again")
     hello_bytes = 104
-    require(all(len(record) <= GREETING_BYTES + hello_bytes for proxy in proxies for record in proxy.sent),
-            "no frame is sent")
+    assert all(len(record) <= GREETING_BYTES + hello_bytes for proxy in proxies for record in proxy.sent), (
+        "no frame is sent")
     for node in nodes:
-        require(Connection(node.port).ask("SET", "key", "value") != OK, "the nodes have founded no cluster")
-        node.kill()
-
-
-def test(binary, arguments):
-    for part in nothing_is_readable, a_node_that_cannot_encrypt_is_refused, a_changed_greeting_fails_the_proofs:
-        if not arguments or part.__name__ in arguments:
-            part(binary)
-
-
-if __name__ == "__main__":
-    harness.main(test, 200)
+        assert node.connect().ask("SET", "key", "value") != OK, "the nodes have founded no cluster"

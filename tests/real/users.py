@@ -1,9 +1,4 @@
-#!/usr/bin/python3
-"""Compares users with those of redis-server, and tests them on real nodes: tools, logs, restarts and a lock-out.
-
-    tests/real/users.py build/release/mneme
-"""
-
+"""Compares users with those of redis-server, and tests them on real nodes: tools, logs, restarts and a lock-out."""
 import hashlib
 import itertools
 import pathlib
@@ -11,8 +6,9 @@ import random
 import re
 import shlex
 
+import pytest
+
 import harness
-from harness import Connection, bulk, require
 
 # Calls whose keys depend on options. All other commands get the words 1, 2, 3... as their arguments.
 CALLS = """set 1 v get; bitfield 1 get u8 0; bitfield 1 set u8 0 1; sort 1 store 2; sort_ro 1;
@@ -38,22 +34,17 @@ def commands_in(text):
     return [shlex.split(command) for command in text.split(";")]
 
 
-def elements(connection, *words):
-    connection.send(harness.request(*words))
-    return connection.reply()[1]
-
-
 def texts(connection, *words):
-    return {bulk(raw).decode() for raw, _ in elements(connection, *words)}
+    return {text.decode() for text in connection.call(*words)}
 
 
 def shared_calls(ours, names):
     calls = commands_in(CALLS)
     for name in sorted(names - {"pfmerge"}):  # Redis does not check the key of a PFMERGE without sources
-        info = elements(ours, "COMMAND", "INFO", name)[0][1]
-        if info[9][1] or (b"movablekeys" in info[2][0] and any(call[0] == name for call in calls)):
+        info = ours.call("COMMAND", "INFO", name)[0]
+        if info[9] or (b"movablekeys" in info[2] and any(call[0] == name for call in calls)):
             continue
-        arity = abs(int(info[1][0][1:])) + name.startswith("command|getkeys")  # Redis 7.0 wants a further word
+        arity = abs(info[1]) + name.startswith("command|getkeys")  # Redis 7.0 wants a further word
         calls.append([*name.split("|"), *range(1, 9)][:arity])
     return calls
 
@@ -68,47 +59,63 @@ def rule_sets(categories):
         yield [*chance.sample(rules, 8), "+select|1", "~[12]", "&1*", "(%R~*", *chance.sample(rules, 4), "&2)"]
 
 
-def compare_with_redis(ours, directory):
-    theirs = Connection(harness.start_redis(directory)[1])
+def cluster_with_app(start_cluster):
+    cluster = start_cluster()
+    cluster.nodes[0].connect().pipeline([["CONFIG", "SET", "slowlog-log-slower-than", 0],
+                                         "ACL SETUSER app on >plain-app ~app:* +@all -@dangerous".split()])
+    return cluster
+
+
+@pytest.fixture(scope="module")
+def cluster(start_cluster):
+    return cluster_with_app(start_cluster)
+
+
+def test_rules_mean_the_same_as_in_redis(cluster, start_redis):
+    ours, theirs = cluster.nodes[0].connect(), start_redis()
     if b"redis_version:7.0." not in theirs.ask("INFO", "server"):
-        return print("not compared with redis-server: versions other than 7.0 have other replies")
+        pytest.skip("versions of redis-server other than 7.0 have other replies")
 
     def compare(commands):
         replies = zip(commands, ours.ask_all(commands), theirs.ask_all(commands))
         different = [reply for reply in replies if reply[1] != reply[2]]
-        require(not different, f"after {commands[0]}, Mneme and Redis differ: {different}")
+        assert not different, f"after {commands[0]}, Mneme and Redis differ: {different}"
 
     names = texts(ours, "COMMAND", "LIST") & texts(theirs, "COMMAND", "LIST")
     names.remove("wait")  # later versions count it as @blocking
     categories = sorted(texts(theirs, "ACL", "CAT"))
     for category in categories:
         different = (texts(ours, "ACL", "CAT", category) ^ texts(theirs, "ACL", "CAT", category)) & names
-        require(not different, f"@{category} differs in {different}")
+        assert not different, f"@{category} differs in {different}"
     calls = shared_calls(ours, names)
-    require(len(calls) > 250, "most commands are compared")
+    assert len(calls) > 250, "most commands are compared"
     for rules in rule_sets(categories):
         compare([["ACL", "SETUSER", "u", "reset", *rules]] + [["ACL", "DRYRUN", "u", *call] for call in calls])
     compare(commands_in(DIALOGUE))
     print(f"{len(names)} commands have the categories of Redis, and {len(calls)} calls need the same permissions")
 
 
-def tools(binary, node):
-    def client(*words):
-        done = harness.run([binary, "client", "--port", str(node.port), "--user", "app", "-a", "plain-app", *words])
-        return done.stdout + done.stderr
-
-    require(client("SET", "app:1", "v") == "OK\n", "the client library logs in as a user")
-    require("NOPERM" in client("SET", "other", "v"), "and has that user's permissions")
-    replies = client("((Get (String app:1)) (Get (String other)))")
-    require(re.search(r"Got .*Error .NOPERM", replies, re.S), f"so do S-expressions: {replies}")
+def as_app(cluster, *words):
+    done = harness.run([cluster.binary, "client", "--port", str(cluster.ports[2]), "--user", "app", "-a", "plain-app",
+                        *words])
+    return done.stdout + done.stderr
 
 
-def hidden_names(node, admin):
-    """With the manual's rules, no command shows the name of a key, even to a user who may read all keys."""
+def test_the_client_has_the_permissions_of_its_user(cluster):
+    assert as_app(cluster, "SET", "app:1", "v") == "OK\n", "the client library logs in as a user"
+    assert "NOPERM" in as_app(cluster, "SET", "other", "v"), "and has that user's permissions"
+    replies = as_app(cluster, "((Get (String app:1)) (Get (String other)))")
+    assert re.search(r"Got .*Error .NOPERM", replies, re.S), f"so do S-expressions: {replies}"
+
+
+def test_the_rules_of_the_manual_hide_the_names_of_keys(cluster):
+    """No command shows the name of a key, even to a user who may read all keys."""
+    node = cluster.nodes[0]
+    admin = node.connect()
     manual = (pathlib.Path(__file__).parents[2] / "docs/store/SECURITY.md").read_text()
     rules = re.search(r"ACL SETUSER blind (.*)", manual)[1].split()
     admin.ask_all([["ACL", "SETUSER", "blind", "on", "nopass", "~*", "&*", "+@all", *rules], ["SET", "hidden name", 1]])
-    slot = int(admin.ask("CLUSTER", "KEYSLOT", "hidden name")[1:])
+    slot = admin.call("CLUSTER", "KEYSLOT", "hidden name")
     arguments = [[], ["*"], [0], [-1], ["", ""], [slot, 9]]
 
     def showing(*login):
@@ -126,25 +133,27 @@ def hidden_names(node, admin):
         return found
 
     shown = showing("PING")
-    require({"keys", "scan", "range", "cluster|getkeysinslot"} <= shown, f"the search finds only {shown}")
+    assert {"keys", "scan", "range", "cluster|getkeysinslot"} <= shown, f"the search finds only {shown}"
     shown = showing("AUTH", "blind", "any")
-    require(not shown, f"{shown} show the names of keys")
+    assert not shown, f"{shown} show the names of keys"
 
 
-def refused_logins(node, admin):
+def test_refused_logins_are_counted_and_no_password_shows(cluster):
+    node = cluster.nodes[0]
+    admin = node.connect()
+    for words in ["SET", "app:1", "v"], ["SET", "other", "v"], ["((Get (String app:1)) (Get (String other)))"]:
+        as_app(cluster, *words)
     node.connect(20).ask_all([["AUTH", "x\n\x1b[2Jforged", "plain-guess"]] * 100)
-    require(b"acl_access_denied_auth:100\r\n" in admin.ask("INFO", "stats"), "refused logins are counted")
+    assert b"acl_access_denied_auth:100\r\n" in admin.ask("INFO", "stats"), "refused logins are counted"
     lines = [line for line in node.whole_output().splitlines() if "forged" in line]
-    require(0 < len(lines) <= 10 and all(r"'x\n\x1b[2Jforged'" in line for line in lines), f"few are logged: {lines}")
+    assert 0 < len(lines) <= 10 and all(r"'x\n\x1b[2Jforged'" in line for line in lines), f"few are logged: {lines}"
 
-
-def no_secret_shows(node, admin, directory):
     shown = b"".join(admin.ask_all([["MNEME.MAP"], ["MNEME.STATUS"], ["INFO", "all"],
                                     ["SLOWLOG", "GET", -1], ["ACL", "LOG"]]))
     for secret in b"plain-", hashlib.sha256(b"plain-app").hexdigest().encode():
-        require(secret not in shown + node.output().encode(), f"{secret} is not shown")
-    for path in pathlib.Path(directory).rglob("*"):
-        require(path.is_dir() or b"plain-" not in beginning_of(path), f"{path} has no plain password")
+        assert secret not in shown + node.output().encode(), f"{secret} is not shown"
+    for path in pathlib.Path(cluster.directory).rglob("*"):
+        assert path.is_dir() or b"plain-" not in beginning_of(path), f"{path} has no plain password"
 
 
 def beginning_of(path):
@@ -162,35 +171,18 @@ def restarted(node, *flags):
     return node.listening(30).connect(20)
 
 
-def lock_out(cluster, admin):
-    require(admin.ask("ACL", "SETUSER", "default", "off", "-@all") == b"+OK\r\n", "the operator is locked out")
+def test_an_operator_who_is_locked_out_can_repair_the_default_user(start_cluster):
+    cluster = cluster_with_app(start_cluster)
+    admin = cluster.nodes[0].connect()
+    assert admin.ask("ACL", "SETUSER", "default", "off", "-@all") == b"+OK\r\n", "the operator is locked out"
     locked = restarted(cluster.nodes[0], "--requirepass", "own")
-    require(locked.ask("AUTH", "own").startswith(b"-"), "a node's password does not enable the default user")
-    require(locked.ask("AUTH", "app", "plain-app") == b"+OK\r\n", "users outlast a restart")
+    assert locked.ask("AUTH", "own").startswith(b"-"), "a node's password does not enable the default user"
+    assert locked.ask("AUTH", "app", "plain-app") == b"+OK\r\n", "users outlast a restart"
     unlocked = restarted(cluster.nodes[0], "--unlock-default")
-    require(unlocked.ask("ACL", "LIST").startswith(b"-NOAUTH"), "an unlocked node still needs its own password")
+    assert unlocked.ask("ACL", "LIST").startswith(b"-NOAUTH"), "an unlocked node still needs its own password"
     unlocked.ask("AUTH", "own")
     harness.wait_until(lambda: unlocked.ask("ACL", "SETUSER", "default", "on", "resetpass", ">new", "+@all")
                        == b"+OK\r\n", 30, "the operator repairs the user")
     other = cluster.nodes[1].connect(20)
     harness.wait_until(lambda: other.ask("AUTH", "new") == b"+OK\r\n", 30, "the repair reaches other nodes")
-    require(other.ask("AUTH", "own").startswith(b"-WRONGPASS"), "the password of the unlocked node is replaced")
-
-
-def test(binary, arguments):
-    directory = harness.temporary_directory()
-    cluster = harness.Cluster(binary, directory).start()
-    node = cluster.nodes[0]
-    compare_with_redis(node.connect(20), directory)
-    admin = node.connect(20)
-    admin.ask_all([["CONFIG", "SET", "slowlog-log-slower-than", 0],
-                   "ACL SETUSER app on >plain-app ~app:* +@all -@dangerous".split()])
-    tools(binary, cluster.nodes[2])
-    hidden_names(node, admin)
-    refused_logins(node, admin)
-    no_secret_shows(node, admin, directory)
-    lock_out(cluster, admin)
-
-
-if __name__ == "__main__":
-    harness.main(test, 120)
+    assert other.ask("AUTH", "own").startswith(b"-WRONGPASS"), "the password of the unlocked node is replaced"
