@@ -22,6 +22,8 @@ MB = 1 << 20
 VALUE_BYTES = 10_000
 # A snapshot of 30 MB takes six seconds, in which writes of 2 MB a second cause six checkpoints.
 SLOW = ["--snapshot-rate", "5mb", "--checkpoint", "2mb", "--segment", "1mb"]
+# The same on a smaller scale: 10 MB take five seconds, in which writes of 1 MB a second cause five checkpoints.
+SMALL = ["--snapshot-rate", "2mb", "--checkpoint", "1mb", "--segment", "1mb"]
 
 
 def write(client, megabytes, keys, first=0):
@@ -97,15 +99,16 @@ def eventually_shown(cluster, node, pattern):
     return done
 
 
-@pytest.mark.parametrize("megabytes_per_second", [
-    pytest.param(2, id="slower-than-snapshots"),
-    pytest.param(10, id="faster-than-snapshots", marks=pytest.mark.nightly),
+@pytest.mark.parametrize("flags, stored_mb, missed_mb, megabytes_per_second", [
+    pytest.param(SMALL, 10, 25, 1, id="small"),
+    pytest.param(SLOW, 30, 70, 2, id="slower-than-snapshots", marks=pytest.mark.nightly),
+    pytest.param(SLOW, 30, 70, 10, id="faster-than-snapshots", marks=pytest.mark.nightly),
 ])
-def test_a_follower_returns_with_one_snapshot_beside_writes(binary, megabytes_per_second):
-    cluster, leader, follower = start(binary, SLOW)
-    keys = fill(text_connection(leader.port), 30)
+def test_a_follower_returns_with_one_snapshot_beside_writes(binary, flags, stored_mb, missed_mb, megabytes_per_second):
+    cluster, leader, follower = start(binary, flags)
+    keys = fill(text_connection(leader.port), stored_mb)
     follower.kill()
-    write(text_connection(leader.port), 70, keys)
+    write(text_connection(leader.port), missed_mb, keys)
     assert tool(cluster, leader, "status").returncode == 1, "the exit code of status without a node"
     with steady_writes(leader, megabytes_per_second, keys):
         follower.start()
@@ -118,12 +121,17 @@ def test_a_follower_returns_with_one_snapshot_beside_writes(binary, megabytes_pe
     require_same_data(cluster.nodes)
 
 
-def test_a_restarted_follower_needs_no_snapshot(binary):
-    cluster, leader, follower = start(binary, SLOW)
-    keys = fill(text_connection(leader.port), 30)
+@pytest.mark.parametrize("flags, stored_mb, missed_mb", [
+    pytest.param(SMALL, 10, 4, id="small"),
+    pytest.param(SLOW, 30, 10, id="large", marks=pytest.mark.nightly),
+])
+def test_a_restarted_follower_needs_no_snapshot(binary, flags, stored_mb, missed_mb):
+    """The follower misses more entries than the leader keeps in memory, but fewer bytes than a snapshot has."""
+    cluster, leader, follower = start(binary, flags)
+    keys = fill(text_connection(leader.port), stored_mb)
     require_same_data(cluster.nodes)
     follower.kill()
-    write(text_connection(leader.port), 10, keys)
+    write(text_connection(leader.port), missed_mb, keys)
     follower.started()
     require_same_data(cluster.nodes)
     assert metric(follower.admin, "mneme_raft_snapshots_installed_total") == 0, "the snapshots of the follower"
