@@ -13,7 +13,19 @@ from harness import ErrorReply, request, require
 from support.layouts import A, B, KEYS, SHARDS, key_in, mset
 from support.text_clients import concurrently, text_connection
 
-RACES = 120
+
+def nightly(*values, **options):
+    return pytest.param(*values, marks=pytest.mark.nightly, **options)
+
+
+@pytest.fixture(params=[20, nightly(120)], ids="races={}".format)
+def races(request):
+    return request.param
+
+
+@pytest.fixture(params=[50, nightly(500)], ids="writes={}".format)
+def writes(request):
+    return request.param
 
 
 def send_at_once(clients, pipelines):
@@ -28,15 +40,15 @@ def fill(client, prefix, count):
         client.call(*mset((f"{prefix}{n}" for n in range(begin, min(begin + 10_000, count))), "v"))
 
 
-def watch_writer(store, write, is_right):
-    """write(client, n) runs for rising n. is_right(client) must hold all the time, on another node."""
+def watch_writer(store, writes, write, is_right):
+    """write(client, n) runs for n from 1 to `writes`. is_right(client) must hold all the time, on another node."""
     is_over = threading.Event()
 
     def work(number, client):
         if number > 0:
             return sum(not is_right(client) for _ in iter(is_over.is_set, True))
         try:
-            for n in range(1, 501):
+            for n in range(1, writes + 1):
                 write(client, n)
         finally:
             is_over.set()
@@ -47,41 +59,45 @@ def watch_writer(store, write, is_right):
 
 # --- Pipelines
 
-def test_crossed_pipelines_see_each_other(store):
+def test_crossed_pipelines_see_each_other(store, races):
     clients = store.clients(2)
-    for _ in range(RACES):
+    for _ in range(races):
         clients[0].call("DEL", A, B)
         first, second = send_at_once(clients, [[["SET", A, 1], ["GET", B]], [["SET", B, 1], ["GET", A]]])
         assert first[1] or second[1], "both pipelines have read nothing"
 
 
-def test_a_pointer_follows_its_page(store):
+def test_a_pointer_follows_its_page(store, writes):
     def is_right(client):
         page = client.call("GET", "pointer")
         return page is None or client.call("EXISTS", page) == 1
 
-    watch_writer(store, lambda client, n: client.pipeline([["SET", f"page:{n}", n], ["SET", "pointer", f"page:{n}"]]),
-                 is_right)
+    def write(client, n):
+        client.pipeline([["SET", f"page:{n}", n], ["SET", "pointer", f"page:{n}"]])
+
+    watch_writer(store, writes, write, is_right)
 
 
-def test_a_job_follows_its_hash(store):
+def test_a_job_follows_its_hash(store, writes):
     def is_right(client):
         job = client.call("RPOP", "jobs")
         return job is None or client.call("HGET", job, "task") == "send"
 
-    watch_writer(store, lambda client, n: client.pipeline([["HSET", f"job:{n}", "task", "send"],
-                                                           ["LPUSH", "jobs", f"job:{n}"]]), is_right)
+    def write(client, n):
+        client.pipeline([["HSET", f"job:{n}", "task", "send"], ["LPUSH", "jobs", f"job:{n}"]])
+
+    watch_writer(store, writes, write, is_right)
 
 
-def test_pipelined_reads_keep_their_order(store):
+def test_pipelined_reads_keep_their_order(store, writes):
     def is_right(client):
         later, earlier = (int(value or 0) for value in client.pipeline([["GET", B], ["GET", A]]))
         return earlier >= later
 
-    watch_writer(store, lambda client, n: [client.call("SET", key, n) for key in (A, B)], is_right)
+    watch_writer(store, writes, lambda client, n: [client.call("SET", key, n) for key in (A, B)], is_right)
 
 
-def test_a_cache_entry_is_never_without_its_tag(store):
+def test_a_cache_entry_is_never_without_its_tag(store, writes):
     """An entry whose tag does not name it would survive the invalidation, and stay stale for ever."""
     def is_right(client):
         entry, tagged = client.multi([["GET", A], ["SMEMBERS", B]])
@@ -91,7 +107,7 @@ def test_a_cache_entry_is_never_without_its_tag(store):
         client.pipeline([["SET", A, "result"], ["SADD", B, A]])
         client.call("DEL", A, B)
 
-    watch_writer(store, write, is_right)
+    watch_writer(store, writes, write, is_right)
 
 
 def test_each_command_of_a_pipeline_has_its_own_outcome(store):
@@ -101,18 +117,18 @@ def test_each_command_of_a_pipeline_has_its_own_outcome(store):
 
 # --- Commands about all keys
 
-def test_only_one_script_finds_no_lock(store):
+def test_only_one_script_finds_no_lock(store, races):
     script = "if #redis.call('KEYS', 'lock:*') > 0 then return 0 end redis.call('SET', ARGV[1], 1) return 1"
     clients, locks = store.clients(2), [key_in(shard, "lock") for shard in (2, 9)]
-    for _ in range(RACES):
+    for _ in range(races):
         clients[0].call("DEL", *locks)
         replies = send_at_once(clients, [[["EVAL", script, 0, lock]] for lock in locks])
         assert sorted(replies) == [[0], [1]], "the winners"
 
 
-def test_listings_are_of_one_moment(store):
+def test_listings_are_of_one_moment(store, writes):
     store.client().call("SET", KEYS[0], "moving")
-    watch_writer(store, lambda client, n: client.call("RENAME", KEYS[(n - 1) % SHARDS], KEYS[n % SHARDS]),
+    watch_writer(store, writes, lambda client, n: client.call("RENAME", KEYS[(n - 1) % SHARDS], KEYS[n % SHARDS]),
                  lambda client: (client.call("DBSIZE"), len(client.call("KEYS", "*"))) == (1, 1))
 
 
@@ -142,7 +158,7 @@ def test_a_transaction_lists_beside_its_keys(store):
     assert client.multi([["FLUSHALL"], ["SET", B, 3], ["DBSIZE"]]) == ["OK", "OK", 1], "a write after a flush"
 
 
-def test_a_numbered_mset_is_atomic(store):
+def test_a_numbered_mset_is_atomic(store, writes):
     if not store.cluster:
         pytest.skip("Valkey has no sessions")
     sessions = {}
@@ -152,10 +168,10 @@ def test_a_numbered_mset_is_atomic(store):
             sessions[client] = client.call("SESSION", "RESUME", client.call("SESSION", "OPEN"))
         client.pipeline([["SESSION", "SEQ", n, "ACK", n - 1], mset(KEYS, n)])
 
-    watch_writer(store, write, lambda client: len(set(client.call("MGET", *KEYS))) == 1)
+    watch_writer(store, writes, write, lambda client: len(set(client.call("MGET", *KEYS))) == 1)
 
 
-@pytest.mark.parametrize("count", [70_000, 140_000])
+@pytest.mark.parametrize("count", [70_000, nightly(140_000)])
 def test_long_msets_do_not_mix(store, count):
     clients = store.clients(2)
     keys = [f"k{n}" for n in range(count)]
@@ -172,18 +188,20 @@ DELETE_BY_SCAN = """local cursor = '0'
     until cursor == '0'"""
 
 
-@pytest.mark.parametrize("script", [DELETE_BY_TAG, DELETE_BY_SCAN], ids=["by-tag", "by-scan"])
-def test_a_script_deletes_140000_keys(store, script):
+@pytest.mark.parametrize("script, count", [pytest.param(DELETE_BY_TAG, 140_000, id="by-tag-140000"),
+                                           pytest.param(DELETE_BY_SCAN, 5000, id="by-scan-5000"),
+                                           nightly(DELETE_BY_SCAN, 140_000, id="by-scan-140000")])
+def test_a_script_deletes_many_keys(store, script, count):
     client = store.client()
-    fill(client, "cache:", 140_000)
-    client.call("SADD", "tag", *(f"cache:{n}" for n in range(140_000)))
+    fill(client, "cache:", count)
+    client.call("SADD", "tag", *(f"cache:{n}" for n in range(count)))
     client.call("EVAL", script + " redis.call('DEL', KEYS[1])", 1, "tag")
     assert client.call("DBSIZE") == 0, "the keys that are left"
 
 
 # --- Limits
 
-@pytest.mark.parametrize("size", [9_000_000, 64 << 20])
+@pytest.mark.parametrize("size", [9_000_000, nightly(64 << 20)])
 def test_all_arguments_may_be_as_long_as_a_string(store, size):
     client, subscriber = store.clients(2)
     limit = int(client.call("CONFIG", "GET", "proto-max-bulk-len")[1])

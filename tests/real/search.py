@@ -8,6 +8,8 @@ import os
 import random
 import struct
 
+import pytest
+
 import harness
 from harness import ErrorReply, require, wait_until
 from support.costly_commands import NAMES_A_LIMIT
@@ -55,8 +57,9 @@ def check_points(node, chance, points):
     assert min(recall(connection, chance, points, kind) for kind in ("", "7")) >= 0.95, "the nearest are found"
 
 
-def test_a_vector_index_follows_changes_a_restart_and_a_reshard(binary, start_cluster, start_node, directory):
-    cluster = start_cluster()
+@pytest.mark.parametrize("count", [1, pytest.param(3, marks=pytest.mark.nightly)], ids="nodes={}".format)
+def test_a_vector_index_follows_changes_a_restart_and_a_reshard(binary, start_cluster, start_node, directory, count):
+    cluster = start_cluster(count=count)
     connection, chance, points = cluster.nodes[0].connect(PATIENCE), random.Random(1), {}
     write_points(connection, chance, points, range(POINTS))
     schema = f"$.kind AS kind TAG $.at AS at VECTOR HNSW 6 TYPE FLOAT32 DIM {DIMENSIONS} DISTANCE_METRIC L2"
@@ -76,7 +79,7 @@ def test_a_vector_index_follows_changes_a_restart_and_a_reshard(binary, start_cl
     check_points(cluster.nodes[0], chance, points)
     done = harness.run([binary, "cluster", "reshard", "--shards", "3", "--node", cluster.nodes[0].address], PATIENCE)
     assert done.returncode == 0, done.stderr
-    check_points(cluster.nodes[1], chance, points)
+    check_points(cluster.nodes[1 % count], chance, points)
     export_carries_documents(binary, cluster.nodes[0], start_node(), directory)
 
 

@@ -110,7 +110,8 @@ def test_a_deep_page_of_large_documents_is_answered(binary, shards):
         assert keys == [b"k%d" % key for key in range(1990, 2000)] and size > 1_000_000, f"by {order}"
 
 
-def test_a_search_sees_a_transaction_whole_or_not_at_all(binary):
+@pytest.mark.parametrize("min_searches, min_commits", [(40, 100), pytest.param(200, 500, marks=pytest.mark.nightly)])
+def test_a_search_sees_a_transaction_whole_or_not_at_all(binary, min_searches, min_commits):
     cluster = started(binary, shards=6, count=3)
     connection = cluster.nodes[0].connect(PATIENCE)
     connection.ask("FT.CREATE", "i", "SCHEMA", "n", "NUMERIC", "text", "TEXT")
@@ -136,7 +137,7 @@ def test_a_search_sees_a_transaction_whole_or_not_at_all(binary):
         moving = [pool.submit(move, mover) for mover in movers]
         try:
             searches = 0
-            while searches < 200 or commits() < 500:
+            while searches < min_searches or commits() < min_commits:
                 hits = search(connection, "i", "w" if searches % 2 else "*", "RETURN", 1, "n", "LIMIT", 0, 100)
                 amounts = [int(fields[1]) for fields in hits[1::2]]
                 assert len(amounts) == 24 and sum(amounts) == 0, f"a search sees the amounts {amounts}"
