@@ -12,19 +12,20 @@ have 32 connections, as in the part `three`. Latencies are those of Mneme, alway
 *turns* is the range of the ratio to always.
 """
 import argparse
-import json
 import os
 import shutil
 from collections.abc import Sequence
 from dataclasses import dataclass
 
 from common import BUILD, MNEME, Figure, Node, Report, Workspace, ask, free_ports, make_leader, run, span, wait_for
-from three_nodes import GENERATOR, Servers, start_valkey, turn_seconds
+from three_nodes import GENERATOR, Servers, results_of, start_valkey, turn_seconds
 
 TOOLS = os.path.join(BUILD, "tests", "bench")
 MIXED = {"reads": "GET of 1 kB", "writes": "SET of 100 bytes"}
 WRITING = ["GET and SETEX", "MULTI, one key", "MULTI with an index", "script with a counter", "script with JSON",
            "MSET of 20 keys", "LPUSH, BLMOVE, LREM", "LPUSH, BLMOVE, LREM in one pipeline", "SET of 50 kB"]
+# One of each kind, with those that have been the fastest and the slowest beside Valkey.
+PUBLISHED_WRITING = ["GET and SETEX", "MULTI with an index", "script with JSON", "LPUSH, BLMOVE, LREM", "SET of 50 kB"]
 PEERS = ["always", "WAITAOF", "everysec"]
 TARGETS = {"reads": 10, "writes": 0.85}  # on the usual disk
 TARGET_BESIDE_WAITAOF = 1.6
@@ -73,9 +74,10 @@ def start_nodes(space: Workspace, place: Place) -> Servers:
 def turn(servers: Servers, peer: str, loads: Sequence[str], seconds: float) -> list[Result]:
     if servers.is_valkey:
         ask(servers.port, "CONFIG", "SET", "appendfsync", "everysec" if peer == "everysec" else "always")
-    out = run([GENERATOR, str(servers.port), "+".join(loads), str(seconds), *["waitaof"] * (peer == "WAITAOF")])[0]
+    mode = ["waitaof"] if peer == "WAITAOF" else []
+    out, wall, *_ = run([GENERATOR, str(servers.port), "+".join(loads), str(seconds), *mode])
     servers.settle()
-    return [json.loads(line) for line in out.splitlines()]
+    return results_of(out, wall)
 
 
 def rate(result: Result) -> float:
@@ -96,7 +98,8 @@ def figure(name: str, place: Place, turns: Sequence[Sequence[Result]]) -> Figure
 
 
 def measure_place(report: Report, flags: argparse.Namespace, place: Place) -> None:
-    mixes = [MIXED, *({load: load} for load in WRITING if place == USUAL)]
+    writing = PUBLISHED_WRITING if flags.published else WRITING
+    mixes = [MIXED, *({load: load} for load in writing if place == USUAL)]
     mixes = [mix for mix in mixes if any(flags.only in f"{name}, {place}" for name in mix)]
     if not mixes:
         return

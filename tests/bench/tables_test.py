@@ -17,6 +17,7 @@ import publish
 import published_run
 import summary
 import tables
+import three_nodes
 from common import ROOT, Figure, Problem, Report
 from parts import PARTS, PUBLISHED, Part
 
@@ -75,8 +76,8 @@ class Write(unittest.TestCase):
 
     def test_a_run_replaces_every_row_with_those_of_the_published_parts(self) -> None:
         self.assertEqual(self.measured_by_write(), PUBLISHED)
-        sections = {part: tables.Section(*PARTS[part].published, 0, [], [ROW]) for part in PUBLISHED}
-        self.assertEqual(publish.read().sections, sections)
+        written = {part: (one.turns, one.scale, one.rows) for part, one in publish.read().sections.items()}
+        self.assertEqual(written, {part: (*PARTS[part].published, [ROW]) for part in PUBLISHED})
 
     def test_no_figure_outlives_its_row_in_the_pages_or_the_plots(self) -> None:
         bench("--write")
@@ -146,6 +147,10 @@ class Parts(unittest.TestCase):
     def test_each_part_can_be_imported_and_has_a_method(self) -> None:
         for name, part in {**PARTS, "against": main.AGAINST}.items():
             self.assertTrue(part.module().__doc__ and part.module().measure, name)
+
+    def test_a_turn_without_a_reply_in_time_has_the_rate_of_its_late_replies(self) -> None:
+        results = three_nodes.results_of('{"requests": 32, "rate": 0}\n{"requests": 50, "rate": 90}\n', wall=2)
+        self.assertEqual([one["rate"] for one in results], [16, 90])
 
     def test_the_help_lists_the_parts(self) -> None:
         text = " ".join(Path(ROOT, "script/bench").read_text().replace("\n#", "").split())

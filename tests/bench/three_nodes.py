@@ -35,8 +35,13 @@ def writes_large_values(load: str) -> bool:
 
 
 def turn_seconds(load: str, flags: argparse.Namespace) -> float:
-    """One flush or rewrite can fill a shorter turn of large values, whose rate would then be 0."""
+    """One flush or rewrite could fill a shorter turn of large values."""
     return max(flags.scale, 1) if writes_large_values(load) else flags.scale
+
+
+def results_of(out: str, wall: float) -> list[dict[str, float]]:
+    """Parses the generator's lines. If a server has stalled for a whole turn, the late replies give its rate."""
+    return [one | {"rate": one["rate"] or one["requests"] / wall} for one in map(json.loads, out.splitlines())]
 
 
 @dataclass
@@ -67,7 +72,7 @@ class Servers:
         if writes_large_values(load) and not self.is_valkey:
             time.sleep(REST)
         self.settle()
-        done = json.loads(out)
+        done, = results_of(out, wall)
         return Turn(done["requests"], done["rate"], done["p99_ms"],
                     1e6 * (self.cpu_seconds() - before) / done["requests"], cpu / wall)
 
