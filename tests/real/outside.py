@@ -22,6 +22,7 @@ import shutil
 import subprocess
 import threading
 import time
+import traceback
 
 import pytest
 
@@ -132,6 +133,13 @@ class LibraryClient(Background):
         except (redis.RedisError, redis.exceptions.RedisClusterException) as error:
             self.count_error(error)
             self.client = None  # connect again, as an application would
+        except IndexError as error:
+            # redis-py's round robin overruns a list of replicas that has shrunk, also with Redis (its issue 3238). The
+            # command has not been sent then.
+            if traceback.extract_tb(error.__traceback__)[-1].name != "get_node_from_slot":
+                raise
+            self.count_error(error)
+            self.client = None
         time.sleep(0.002)
 
     def random_call(self, client):
