@@ -11,8 +11,9 @@ import struct
 from common import Cluster, Figure, Load, Problem, Workspace, ask, compare, free_ports, redis_benchmark, run, wait_for
 
 # Command; connections; the least ratio of request rates, Mneme's to etcd's; requests per turn to Mneme, and to etcd.
-MEASUREMENTS = [("set", 1, 2.5, 8_000, 3_000), ("set", 50, 6.0, 80_000, 16_000), ("set", 1000, 5.0, 120_000, 25_000),
-                ("get", 50, 5.0, 100_000, 20_000)]
+MEASUREMENTS = [("set", 1, 2.5, 4_000, 2_000), ("set", 50, 6.0, 80_000, 16_000), ("get", 50, 5.0, 100_000, 20_000),
+                ("set", 1000, 5.0, 120_000, 25_000)]
+MIN_REQUESTS = 10  # of a connection in a turn; with fewer, the turn would measure the handshakes of HTTP/2
 MAX_P99_RATIO = 0.25  # target for the ratio of the 99th percentiles of the latency, Mneme's to etcd's
 VALUE_BYTES = 100
 LEADS_SHARD = "group2:role=leader"  # INFO has this if the node leads the only shard; group 1 holds the shard map
@@ -118,7 +119,7 @@ def measure(report, flags):
 
             # The number of requests for this part of a turn, the same for each connection.
             def count(requests, part):
-                return max(int(requests * flags.scale * part) // connections, 1) * connections
+                return max(int(requests * flags.scale * part) // connections, int(MIN_REQUESTS * part)) * connections
             p99 = compare(report, "cluster", name, target,
                           lambda part: redis_benchmark(ours, test, connections, count(our_requests, part),
                                                        size=VALUE_BYTES),

@@ -141,6 +141,7 @@ def run(command, seconds=300, accept=(0,), **options):
                                text=True, preexec_fn=die_with_parent, **options)
     timer_fired = []
     timer = threading.Timer(seconds, lambda: (timer_fired.append(1), process.kill()))
+    timer.daemon = True  # or an interrupted benchmark would wait for it
     timer.start()
     errors = []
     reader = threading.Thread(target=lambda: errors.append(process.stderr.read()))

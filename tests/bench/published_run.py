@@ -7,8 +7,10 @@ missing there or have failed, and those that it names.
 import hashlib
 import os
 import re
+import statistics
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Sequence
 from pathlib import Path
@@ -21,6 +23,7 @@ from parts import PARTS, PUBLISHED
 
 SAVED = Path(ROOT, "build/bench")
 MAX_PART_SECONDS = 600  # the longest part usually takes a third of that
+SYNCS = 200
 PROGRAMS = ("bench_requests", "libbench_slow_syncs.so", "bench_slow_link", "bench_hnswlib")
 PEERS = {"Valkey": "valkey-server", "Kvrocks": "kvrocks", "Redis": "redis-server", "etcd": "etcd"}
 
@@ -43,6 +46,18 @@ def machine() -> str:
         name += f" (family {facts['cpu family']}, model {facts['model']})"
     gib = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
     return f"{len(os.sched_getaffinity(0))} cores of {name} with {gib:.0f} GiB"
+
+
+def sync_ms(folder: Path) -> float:
+    """Returns the median time of appending to a file in this folder and syncing it."""
+    times = []
+    with tempfile.TemporaryFile(dir=folder, buffering=0) as file:
+        for _ in range(SYNCS):
+            begin = time.monotonic()
+            file.write(bytes(200))
+            os.fdatasync(file.fileno())
+            times.append(time.monotonic() - begin)
+    return 1000 * statistics.median(times)
 
 
 def version_of(program: str) -> str:
@@ -115,7 +130,9 @@ def write(again: Sequence[str]) -> bool:
     publish.check()
     folder = folder_of(setup)
     folder.mkdir(parents=True, exist_ok=True)
-    print(f"commit {setup.commit}, built by {setup.build}; the rows are saved in {folder}", flush=True)
+    disk = f"A sync of its disk takes {sync_ms(folder):.2g} ms."
+    print(f"Commit {setup.commit}, built by {setup.build}, on {setup.machine}. {disk}")
+    print(f"The rows are saved in {folder}.", flush=True)
     sections = {}
     for part in PUBLISHED:
         path = folder / f"{part}.json"
@@ -126,8 +143,8 @@ def write(again: Sequence[str]) -> bool:
         else:
             sections[part] = measure(part, path)
     minutes = sum(section.seconds for section in sections.values()) / 60
-    origin = (f"All figures are from one run of {minutes:.0f} minutes on {setup.machine}, at commit {setup.commit}, "
-              f"built by {setup.build}. The peers are {setup.peers}.")
+    origin = (f"All figures are from one run of {minutes:.0f} minutes at commit {setup.commit}, built by "
+              f"{setup.build}. The machine has {setup.machine}. {disk} The peers are {setup.peers}.")
     publish.write(tables.Figures(origin, sections))
     print(f"The pages are written. {origin}")
     if failed := [part for part, section in sections.items() if section.missing]:

@@ -7,7 +7,7 @@ import os
 from common import Workspace, compare, free_ports, redis_benchmark, start_node, wait_for
 
 # command, connections, pipelined requests, target ratio, requests per turn
-LINES = [("set", 1, 1, 1.2, 12_000), ("set", 50, 1, 1.4, 120_000), ("set", 1000, 1, 1.1, 150_000),
+LINES = [("set", 1, 1, 1.2, 6_000), ("set", 50, 1, 1.4, 120_000), ("set", 1000, 1, 1.1, 150_000),
          ("set", 50, 16, 2.0, 500_000), ("get", 1, 1, 1.0, 25_000), ("get", 50, 1, 1.0, 200_000),
          ("get", 1000, 1, 1.0, 200_000)]
 KEYS = 100_000

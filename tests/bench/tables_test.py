@@ -50,7 +50,7 @@ class Write(unittest.TestCase):
         self.measured: list[str] = []
         self.errors: dict[str, BaseException] = {}  # what a part raises after its row
         self.enterContext(mock.patch.multiple(
-            published_run, MNEME=self.binary, SAVED=self.folder / "saved", describe=lambda: SETUP,
+            published_run, MNEME=self.binary, SAVED=self.folder / "saved", describe=lambda: SETUP, SYNCS=1,
             run_part=lambda part, path: bench("--published", "--save", str(path), part)))
         self.enterContext(mock.patch.object(Part, "module", lambda part: self.module_of(part)))
         self.enterContext(mock.patch("os.sync"))
@@ -83,7 +83,7 @@ class Write(unittest.TestCase):
         bench("--write")
         page = " ".join((self.folder / "BENCHMARKS.md").read_text().split())
         self.assertEqual(page.count(summary.UNKNOWN), summary.TEMPLATE.read_text().count("{{"))
-        self.assertIn("on 2 cores, at commit abc1234, built by GCC 16", page)
+        self.assertIn("at commit abc1234, built by GCC 16. The machine has 2 cores.", page)
         self.assertEqual(publish.README.read_text().count(summary.UNKNOWN),
                          "".join(summary.HEADLINES.values()).count("{{"))
         self.draw.assert_called_with(plots.plots({}))
