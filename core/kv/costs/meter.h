@@ -146,6 +146,13 @@ class Meter {
     check_at_ = pause_at_ = total_;
     throw Stop();
   }
+  // Counts work against the budget before it begins, and may throw like expect(). The work must then count its own time
+  // with spend_aside(), as it goes.
+  void prepay(uint64_t work) {
+    expect(work);
+    spend(0, work);
+    charge(work);
+  }
   Limit exceeded() const {
     if (has_too_many_bytes_) return Limit::kBytes;
     return work() > allowed_work_ ? Limit::kWork : Limit::kNone;

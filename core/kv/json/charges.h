@@ -26,6 +26,11 @@ class Charges {
     meter_.spend(work);
     meter_.check();
   }
+  void prepay(uint64_t work) {
+    if (!are_full_) return;
+    meter_.prepay(work);
+    meter_.check();
+  }
   void reserve(uint64_t bytes) {
     if (!are_full_) return;
     meter_.reserve(bytes);

@@ -193,7 +193,7 @@ bool Document::equal(Text a, Text b, Integers integers, size_t depth) const {
   meter_.borrow((may_fit ? others.size() : count) * sizeof(Member));
   meter_.check();
   if (form == Form::kObject) {
-    charges_.spend(work_of_merging(count));
+    charges_.prepay(work_of_merging(count));
     sort_with_pauses(std::span(others), meter_, [](const Member& x, const Member& y) { return x.name < y.name; });
   }
   bool is_equal = true;

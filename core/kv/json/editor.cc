@@ -197,7 +197,7 @@ Text Editor::splice(Text container, std::span<const Splice> ascending) {
 }
 
 void Editor::change(std::span<const Match> matches, const Change& change) {
-  store_.meter.spend(work_of_merging(matches.size()));
+  store_.meter.prepay(work_of_merging(matches.size()));
   store_.meter.check();
   const std::vector<const Match*> sorted = in_document_order(matches, store_.meter);
   const Text old = document_.root();

@@ -30,7 +30,7 @@ bool is_changed_before(const Document& document, const Location& a, const Locati
 }
 
 std::vector<const Match*> charged_order(const Document& document, const Matches& matches) {
-  document.charges().spend(work_of_merging(matches.size()));
+  document.charges().prepay(work_of_merging(matches.size()));
   return in_document_order({matches.data(), matches.size()}, document.meter());
 }
 

@@ -49,10 +49,7 @@ Result<Matches> matches_of(const Path& path, const Document& document) try {
 Result<Parsed> parse_argument(std::string_view source, Store& store) {
   Charges charges = charges_of(store);
   charges.reserve(kBytesOfMember);
-  const uint64_t work = kWorkOfParsedByte * source.size();
-  store.meter.expect(work);
-  store.meter.spend(0, work);
-  store.meter.charge(work);
+  store.meter.prepay(kWorkOfParsedByte * source.size());
   store.meter.reserve(source.size());
   store.meter.check();
   return parse(source, charges);

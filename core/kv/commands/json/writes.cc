@@ -35,7 +35,7 @@ Text merged(Editor& editor, Text old, Text patch) {
       splice.members = editor.named(change.name, merged(editor, member ? member->value : Text(), change.value));
     splices.push_back(splice);
   });
-  document.charges().spend(work_of_merging(splices.size()));
+  document.charges().prepay(work_of_merging(splices.size()));
   sort_with_pauses(std::span(splices), document.meter(),
                    [](const Splice& a, const Splice& b) { return a.begin < b.begin; });
   return editor.splice(old, splices);
