@@ -31,7 +31,7 @@ class GuestReader {
   // Reads a table of texts, and fills in the placeholders of `machine`. With 0, only those such as {r1.ip} are filled
   // in.
   Result<Texts> named_texts(const toml::table& table, std::string_view key, uint32_t machine = 0);
-  // Reads a file whose path is relative to the scenario. Its size times `copies` counts against the limit of all texts.
+  // Reads a file relative to the scenario's folder. `copies` clients get it, and each counts against text_bytes_.
   Result<std::string> file_beside(const toml::node& node, const std::string& path, size_t copies);
 
   // Returns the command `line`, with the files and variables that the table gives to this machine. Machine 0 is admin1.

@@ -35,7 +35,7 @@ class Editor {
   Editor(const Editor&) = delete;
   Editor& operator=(const Editor&) = delete;
 
-  const Document& document() const { return document_; }  // Includes the changes so far.
+  const Document& document() const { return document_; }  // The document with the changes so far.
 
   // Begins anew with this compact text, which outlives the editor.
   void replace(Text root);

@@ -135,7 +135,7 @@ Matcher::Verdict Matcher::verdict_at_end(State& state) {
   return state.at_end.emplace(has_matched ? Verdict::kMatches : end.is_in_doubt ? Verdict::kInDoubt : Verdict::kFails);
 }
 
-// Follows all paths up to the next character, and through it. Returns true if a path matches before that character.
+// Moves all states of the automaton past the next character. Returns true if one accepts before that character.
 bool Matcher::advance(const Position& from, std::optional<char32_t> character, Position& to) {
   to.before = neighbour_of(character);
   to.is_in_doubt = from.is_in_doubt;

@@ -1,7 +1,7 @@
 // Tests strings against a regular expression (pattern.h). Unlike a library, the matcher charges the meter its exact
 // work as it goes. So it pauses in a lane, and all replicas stop it at the same character.
 //
-// The pattern becomes a list of steps, and all paths through them are followed at once (Thompson, CACM 11(6), 1968).
+// The pattern becomes a list of steps, and all ways through them are followed at once (Thompson, CACM 11(6), 1968).
 // The steps that are reached after a character form a *state*. A bounded cache has the transitions between states, so
 // most characters cost one lookup.
 #pragma once
@@ -37,7 +37,7 @@ class Matcher {
   struct Position {
     std::vector<uint16_t> steps;  // The steps reached, before forks and anchors are followed.
     Neighbour before = Neighbour::kNone;
-    bool is_in_doubt = false;  // A path has ended at a character of unknown kind.
+    bool is_in_doubt = false;  // A way through the steps has ended at a character of unknown kind.
 
     auto operator<=>(const Position&) const = default;
   };

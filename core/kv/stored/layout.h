@@ -100,9 +100,9 @@ void erase_elements(storage::MemoryRunBuilder& out, uint16_t slot, Generation ge
 struct KeyEntry {
   std::string_view key;
   Value value;            // scan and expiry entries have no bytes, and the key's end as its expiry
-  int64_t due_ms = 0;     // Set only for an expiry entry.
-  uint64_t version = 0;   // Set only for a head entry.
-  uint32_t position = 0;  // Set only for a scan entry.
+  int64_t due_ms = 0;     // Only in an expiry entry: when the key or its first field expires.
+  uint64_t version = 0;   // Only in a head entry: stands for the log index of the last change.
+  uint32_t position = 0;  // Only in a scan entry: the key's place in the order of SCAN.
   Space space = 0;
 };
 // Returns nullopt if the entry is of another type, or malformed.

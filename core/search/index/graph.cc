@@ -84,7 +84,7 @@ class Walk {
   const double* vector_of(Node node) const { return pointer_at(nodes_.getDataByInternalId(node)); }
   bool is_new(Node node) { return std::exchange(seen_->mass[node], seen_->curV) != seen_->curV; }
 
-  // Goes greedily through the upper levels. Returns all nodes that it has seen.
+  // Goes greedily through the upper levels of the graph. Returns each vertex whose distance it has computed.
   std::vector<Found> descend() {
     Found nearest{metric_.distance(query_, vector_of(nodes_.enterpoint_node_)), nodes_.enterpoint_node_};
     is_new(nearest.second);
