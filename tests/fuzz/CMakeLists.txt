@@ -1,14 +1,16 @@
-# One fuzz target per decoder. By default each target is a short test, with standalone_main.cc as driver. With the
-# preset `fuzz`, which also instruments the libraries, it is a libFuzzer program; script/fuzz builds and runs these.
+# One fuzz target per decoder. By default, the program fuzz_targets runs each as a short test. With the preset `fuzz`,
+# which also instruments the libraries, each is a libFuzzer program; script/fuzz builds and runs these.
 option(MNEME_LIBFUZZER "Build the fuzz targets with libFuzzer (Clang only)" OFF)
 
 if(MNEME_LIBFUZZER)
   add_library(fuzz_driver OBJECT write_seeds.cc)
   target_link_options(fuzz_driver INTERFACE -fsanitize=fuzzer)
 else()
-  add_library(fuzz_driver OBJECT standalone_main.cc)
+  add_executable(fuzz_targets standalone_main.cc)
+  mneme_test_code(fuzz_targets TRUE)
+  add_dependencies(sanitized_tests fuzz_targets)
 endif()
-target_link_libraries(fuzz_driver PUBLIC mneme_base)
+add_compile_definitions(MNEME_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
 
 # Adds the target of NAME.cc, whose test has RUNS inputs.
 function(mneme_fuzz_target name runs)
@@ -18,17 +20,19 @@ function(mneme_fuzz_target name runs)
       return()
     endif()
   endforeach()
-  add_executable(${name} ${name}.cc)
-  add_dependencies(sanitized_tests ${name})
-  target_link_libraries(${name} PRIVATE fuzz_driver ${arg_LIBRARIES})
-  mneme_test_code(${name} TRUE)
   if(MNEME_LIBFUZZER)
+    add_executable(${name} ${name}.cc)
+    target_link_libraries(${name} PRIVATE fuzz_driver ${arg_LIBRARIES})
+    mneme_test_code(${name} TRUE)
     add_test(NAME ${name} COMMAND ${name} -runs=${runs} -seed=1)
   else()
-    add_test(NAME ${name} COMMAND ${name} ${runs})
+    set(files ${files} ${CMAKE_CURRENT_SOURCE_DIR}/${name}.cc PARENT_SCOPE)
+    target_link_libraries(fuzz_targets PRIVATE ${arg_LIBRARIES})
+    add_test(NAME ${name} COMMAND fuzz_targets ${name} ${runs})
   endif()
 endfunction()
 
+set(files "")
 # The runs of a target take one or two seconds in a release build. Debug and sanitizer builds do fewer runs.
 set(scale 1)
 if(MNEME_ASAN OR CMAKE_BUILD_TYPE STREQUAL "Debug")
@@ -62,7 +66,6 @@ mneme_fuzz_target(fuzz_backup ${input_runs} LIBRARIES mneme_backup)
 mneme_fuzz_target(fuzz_rdb ${input_runs} LIBRARIES mneme_backup)
 mneme_fuzz_target(fuzz_import ${input_runs} LIBRARIES mneme_import_replica)
 mneme_fuzz_target(fuzz_commands ${commands_runs} LIBRARIES mneme_kv mneme_protocol)
-target_compile_definitions(fuzz_commands PRIVATE MNEME_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
 mneme_fuzz_target(fuzz_payload ${payload_runs} LIBRARIES mneme_kv mneme_protocol)
 mneme_fuzz_target(fuzz_commits ${case_runs} LIBRARIES mneme_kv mneme_protocol)
 mneme_fuzz_target(fuzz_json ${peer_runs} LIBRARIES mneme_kv mneme_protocol)
@@ -86,3 +89,14 @@ mneme_fuzz_target(fuzz_sdk_message ${payload_runs} LIBRARIES mneme_guest)
 mneme_fuzz_target(fuzz_compose ${case_runs} LIBRARIES mneme_guest_readers mneme_guest)
 mneme_fuzz_target(fuzz_layers ${commands_runs} LIBRARIES mneme_guest_readers mneme_guest)
 mneme_fuzz_target(fuzz_guest_scenario ${payload_runs} LIBRARIES mneme_guest_readers mneme_guest)
+
+if(NOT MNEME_LIBFUZZER)
+  mneme_join(fuzz_targets "${files}" "" [[
+namespace @stem@ {
+#define LLVMFuzzerTestOneInput run_@stem@
+#include "@path@"
+#undef LLVMFuzzerTestOneInput
+const bool kIsAdded = mneme::fuzz::add_target("@stem@", {run_@stem@, fuzz_corpus});
+}]] joined)
+  target_sources(fuzz_targets PRIVATE ${joined})
+endif()

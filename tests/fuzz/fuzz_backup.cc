@@ -17,4 +17,4 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> mneme::fuzz::corpus() { return {testing::Sample().catalogue.encode()}; }
+std::vector<std::string> fuzz_corpus() { return {testing::Sample().catalogue.encode()}; }

@@ -21,7 +21,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   const std::string head = "# mneme case\nformat = 2\nsystem = \"kv\"\nscenario = \"kv\"\nseed = 11\n";
   const std::string end = "# end of the case\n";
   std::vector<std::string> inputs = {
@@ -50,7 +50,7 @@ faults = ["1.6s kills id=1000 on=n2 for=2.076s then_power_loss=yes", "4.1s clock
 operations = ["2.9s c1.17 SET k2 group=15", "2.9s c1.18 GET k2 group=15"]
 )" + end};
   // Parts of the plans of some seeds, for the words of more kinds of fault and operation.
-  const sim::SystemKind& store = store_harness().systems.front();
+  const sim::SystemKind& store = fuzz::store_harness().systems.front();
   for (uint64_t seed = 1; seed <= 6; ++seed) {
     Case c{.recipe = store.recipe(seed)};
     c.recipe.options = *c.recipe.options.expand(sim::Fate(seed));
@@ -63,6 +63,6 @@ operations = ["2.9s c1.17 SET k2 group=15", "2.9s c1.18 GET k2 group=15"]
     inputs.push_back(to_text(c));
   }
   for (const std::string& input : inputs)
-    require(load_case(store_harness(), file_with(input)).has_value(), "the corpus has only valid cases");
+    require(load_case(fuzz::store_harness(), fuzz::file_with(input)).has_value(), "the corpus has only valid cases");
   return inputs;
 }

@@ -105,7 +105,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   Driver empty(std::make_unique<StateMachine>(new_resources()));
   Driver meta = meta_group();
   Driver data = data_shard();

@@ -74,7 +74,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   const auto input = [](Choice choice, const std::string& word) { return static_cast<char>(choice) + word; };
   KnownValue hash{true, Kind::kLargeHash, 2'000'000'000'000};
   hash.elements = {{"f", "w", 0}, {"g", "v", 1'500'000'000'000}};

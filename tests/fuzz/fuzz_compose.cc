@@ -58,7 +58,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   std::vector<std::string> inputs = {
       "    command: a 'b c' \"${X:-${Y+z}}\" $$d\n    environment: [A=1, B]\n    user: '7:7'\n    working_dir: w\n",
       "    entrypoint: [a]\n    environment: {A: 1, B: }\n    env_file: [{path: e, required: false}]\n",

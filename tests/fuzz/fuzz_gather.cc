@@ -64,7 +64,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   auto two = [](std::string first, const std::string& second) {
     return static_cast<char>(first.size()) + std::move(first) + second;
   };

@@ -30,7 +30,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   std::vector<std::string> inputs{"+\x03-"};
   for (const std::string request :
        {"m401000,40", "Z2,7ffe0,8", "z0,401000,1", "vCont;S0b:3;c", "vCont;c:-1", "Hg2", "T3",

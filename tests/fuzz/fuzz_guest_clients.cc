@@ -77,7 +77,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   return {"HTTP/1.1 200 OK\r\nContent-Length: 16\r\n\r\n{\"kvs\":[\"/3Y=\"]}",
           "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n{\r\n9\r\n\"kvs\":[]}\r\n0\r\n\r\n",
           "HTTP/1.0 200 OK\r\n\r\n{\"error\": {\"code\": 3}}",

@@ -24,7 +24,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   std::vector<std::string> inputs = {
       "prepare = 'init {n}'\nenv.A = '{s2.ip}'\nfiles.b = '{name}'\n[setup]\nonce = ['a']\nrun = ['b {s1.ip}']\n",
       "[clients]\nprotocol = 'resp'\nnodes = ['s1']\nport = 7\n[properties]\nacknowledged_writes_survive = true\n",

@@ -84,7 +84,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   return {
       "\xef\xbb\xbf"
       "0\t:invoke\t:write\t1\r\n0\t:info\t:write\t1\ttimed\nout\r\n",

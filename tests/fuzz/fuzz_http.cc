@@ -27,7 +27,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   return {"GET /metrics?a=b HTTP/1.1\r\nHost: n1:9399\r\nAccept: */*\r\nConnection: close\r\n\r\n",
           "HEAD / HTTP/1.0\r\nFolded: a\r\n b\r\n\r\n", "POST / HTTP/1.1\r\nContent-Length: 2\r\n\r\nab",
           "GET / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\n\r\n",

@@ -57,9 +57,9 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> mneme::fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   require(Marker::decode("7 120 3 0 abc").position == Position{"abc", 120, 3}, "a released marker has its position");
-  std::vector<std::string> inputs = kv::testing::sample_bodies();
+  std::vector<std::string> inputs = mneme::kv::testing::sample_bodies();
   inputs.insert(inputs.end(),
                 {"XADD s KEEPREF NOMKSTREAM MAXLEN = 1 LIMIT 50 1-0 f v", "SET k v IFNE x PXAT 5", "BITOP DIFF d a b",
                  "HSETEX h FIELDS 1 f v PXAT 5", "HPEXPIREAT h 5 FIELDS 1 f XX", "MSETEX 1 k v PX 5", "COPY a b DB 1",

@@ -84,7 +84,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   using namespace std::string_literals;
   std::string deep = "a";  // one more part exceeds the limit
   for (size_t i = 1; i < kMaxTomlDepth; ++i) deep += ".a";

@@ -52,7 +52,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> mneme::fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   const std::string document = R"({"a":[1,-2.5e3,{"b":"x\u00e9\n"}], "c":{"a":null,"d e":true},"a":[[],{},7]})";
   std::vector<std::string> inputs;
   for (const char* path : {"$..a[0,-1]", ".c['d e']", "$.a[::-2]", "$..[?(@.b =~ \"^x\" || @ > 1 && !@.a)]", "$.*[*]",

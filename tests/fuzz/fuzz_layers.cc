@@ -75,7 +75,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   require(unpack("da\nfa/f\nha/g a/f\nsl /a\n\nfl/.wh.f\nfa/.wh..wh..opq") && !unpack("f../new"), "headers are valid");
   return {"sup ..\nfup/new\nfup/kept\n\nfup/.wh.kept", "sout @\nfout/new\ndout/kept\n\nfout/.wh..wh..opq",
           "sk @/kept\nfk\nsk ../kept\ndk\nhh k", "sup ../..\nhh up/kept\nhi @/kept\nhj ../kept",

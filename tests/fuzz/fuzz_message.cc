@@ -22,7 +22,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   std::vector<std::string> inputs{encode_frame({.id = 1, .name = "Name", .body = "body"}),
                                   encode_frame({.kind = Frame::kUnknown, .id = 2})};
   for (uint64_t seed = 1; seed <= 6; ++seed) inputs.push_back(encode(testing::sample(seed)));

@@ -26,7 +26,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   const PageLink link{{3, 100, 7}, 5, 2, 1};
   std::string leaf, child, inner, part;
   append_insertion(leaf, 0, {"a", std::string(48, 'v')});

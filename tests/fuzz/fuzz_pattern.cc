@@ -50,7 +50,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> mneme::fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   return {"^(ab|c)*d{2,3}$\nabcddd",
           "(?i)[a-f\\d_]+\\b.?\\x41\nFa_1 a",
           "(?ms)^[^[:space:]\\]]{2,}?$.\\z\nxy\nab\n",

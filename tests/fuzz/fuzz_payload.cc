@@ -8,4 +8,4 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> mneme::fuzz::corpus() { return kv::testing::sample_bodies(); }
+std::vector<std::string> fuzz_corpus() { return mneme::kv::testing::sample_bodies(); }

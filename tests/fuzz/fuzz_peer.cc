@@ -109,7 +109,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   std::vector<std::string> inputs(6);
   inputs[0] = encode(Greeting{.nonce = {1, 2, 3, 4}}) + std::string(kHelloBytes, 'p');
   inputs[1] = Handshake(kSecrets, "here", "there").hello({.sender = NodeId(2), .receiver = NodeId(4)});

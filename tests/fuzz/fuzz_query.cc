@@ -33,7 +33,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> mneme::fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   return {
       "-@tag:{t0 | t1} @text:w0 w1 | w2* \"w0 the w1\" -(@number:[-inf 1e1])\nINFIELDS\n1\ntext",
       "(@tag:{t1 | t\\-2*} -@number:[(1 +inf]) | \"w0 w1\" w2*\nDIALECT\n2\nLIMIT\n0\n5\nSORTBY\nnumber\nDESC",

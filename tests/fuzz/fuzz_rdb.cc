@@ -56,9 +56,9 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> mneme::fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   std::vector<std::string> inputs;
-  for (const std::string& body : kv::testing::sample_bodies())
+  for (const std::string& body : mneme::kv::testing::sample_bodies())
     inputs.insert(inputs.end(), {body, file_with(body) + "#TS:1\r\n*2\r\n$3\r\nDEL\r\n$1\r\nk\r\n"});
   inputs.push_back(file_with(std::string("\7\1\2\5\5\1x\4"
                                          "12345678") +

@@ -3,6 +3,7 @@
 #include "core/node/recover/journal.h"
 #include "tests/fuzz/target.h"
 
+using namespace mneme;
 using namespace mneme::node::recover;
 using mneme::fuzz::require;
 
@@ -18,7 +19,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> mneme::fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   const Report report{.nodes = {NodeId(1)},
                       .shards = {{GroupId(2), {0, kSlots}}},
                       .warnings = {"warning"},

@@ -26,7 +26,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   std::vector<std::string> inputs = {
       "what = \"one line\"\nsystem = \"kv\"\n[cluster]\nnodes = [3, 5]\nheartbeat = \"100 ms\"\n",
       "extends = \"five\"  # a comment\n[cluster]\nsegment = [\"64 KiB\", \"1mb\"]\nleases = 1\nlease = [70, 100]\n",
@@ -34,7 +34,7 @@ std::vector<std::string> fuzz::corpus() {
       "\"unrestricted\"]\n",
   };
   // One input per section, with the range that each of its options has by default.
-  const sim::OptionTable& table = *store_harness().systems.front().options;
+  const sim::OptionTable& table = *fuzz::store_harness().systems.front().options;
   std::map<std::string, std::string> sections;
   for (size_t i = 0; i < table.size(); ++i) {
     const sim::OptionSpec& spec = table[i];
@@ -43,7 +43,8 @@ std::vector<std::string> fuzz::corpus() {
   }
   for (const auto& [name, lines] : sections) inputs.push_back(fmt::format("[{}]\n{}", name, lines));
   for (const std::string& input : inputs)
-    require(load_scenario(store_harness(), file_with(input)).has_value(), "the corpus has only valid scenarios");
+    require(load_scenario(fuzz::store_harness(), fuzz::file_with(input)).has_value(),
+            "the corpus has only valid scenarios");
   inputs.emplace_back("extends = \"cycle\"\n");
   return inputs;
 }

@@ -52,7 +52,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   return {"return redis.call('set', ARGV[1], 2^0.5, tostring({}))",
           "#!lua flags=no-writes,allow-oom\nredis.setresp(3) return {map={[{}]={double=1/3},a={set={true}}}}",
           "local t={} for i=1,99 do t[{}]=('x'):rep(i) end collectgarbage() return {next(t)}",

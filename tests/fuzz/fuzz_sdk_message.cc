@@ -18,7 +18,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   std::vector<std::string> inputs{R"({"antithesis_setup": {"status": "complete", "details": null}})",
                                   R"({"event": [[1]]})"};
   for (const std::string type : {"always", "sometimes", "reachability"})

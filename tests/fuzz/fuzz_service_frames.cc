@@ -87,7 +87,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   using namespace std::string_literals;
   return {encoded(WaitRequest{.waiter = 1, .count = 1, .keys = {{"a", ""}, {"s", "1-0"}}}),
           encoded(WaitNotice{.waiter = 1, .kind = WaitNotice::Kind::kGrant, .grant = 2}), "\1\0\4\0\0\0news"s,

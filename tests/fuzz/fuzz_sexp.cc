@@ -74,7 +74,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   using namespace std::string_literals;
   return {"((Set (String city) (String Oslo)) (Get (Num 7)) (Delete (String city)))",
           "\0\0\0\x0f((Get (Num 7)))"s,

@@ -49,7 +49,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   constexpr uint64_t kCode = offsetof(SmallLibrary, code);
   require(all_places(small_library()) == std::vector{kCode, kCode + 7}, "accesses outside of the stack are places");
   require(!sim::guest::is_place(small_library(), kCode + 1), "the middle of an instruction is none");

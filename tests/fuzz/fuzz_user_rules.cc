@@ -23,7 +23,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   return {"on\n>a secret\n~app:*\n%R~[a-c]?\n+@all\n-@dangerous\nset app:1 v get",
           "(+sort %RW~a*)\n(\n&news.*\n+psubscribe)\nsort a by w* store ab",
           "allkeys\nallchannels\nallcommands\nnopass\nzunionstore a 2 b c",

@@ -278,7 +278,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   using enum EditKind;
   const ValidLog& valid = valid_log();
   const auto last = static_cast<uint8_t>(valid.files.size() - 1);

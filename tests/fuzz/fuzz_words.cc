@@ -51,6 +51,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   return 0;
 }
 
-std::vector<std::string> fuzz::corpus() {
+std::vector<std::string> fuzz_corpus() {
   return {"TXN a read k1 write k2 -128", "  TXN % write %20%ff 127 ", "TXN a write k 128", "TXN %2"};
 }

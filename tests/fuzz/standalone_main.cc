@@ -1,12 +1,13 @@
-// Runs a fuzz target without libFuzzer: fuzz_x [RUNS [SEED [FIRST]]].
+// Runs a fuzz target without libFuzzer: fuzz_targets NAME [RUNS [SEED [FIRST]]].
 //
 // Input i is one of the target's corpus with a few changes, and depends only on SEED and i. If a run crashes, the
-// program prints its number i, and `fuzz_x 1 SEED i` repeats it.
+// program prints its number i, and `fuzz_targets NAME 1 SEED i` repeats it.
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
 #include <csignal>
+#include <map>
 #include <string_view>
 
 #include "core/base/hash.h"
@@ -92,19 +93,33 @@ uint64_t number(int argc, char** argv, int index, uint64_t otherwise) {
   return argc > index ? std::strtoull(argv[index], nullptr, 10) : otherwise;
 }
 
+std::map<std::string, fuzz::Target>& targets() {
+  static std::map<std::string, fuzz::Target> by_name;
+  return by_name;
+}
+
 }  // namespace
 
+bool fuzz::add_target(const char* name, Target target) { return targets().emplace(name, target).second; }
+
 int main(int argc, char** argv) {
-  uint64_t runs = number(argc, argv, 1, 100'000);
-  uint64_t seed = number(argc, argv, 2, 1);
-  uint64_t first = number(argc, argv, 3, 0);
+  if (argc < 2 || !targets().contains(argv[1])) {
+    std::fputs("usage: fuzz_targets NAME [RUNS [SEED [FIRST]]]\nnames:", stderr);
+    for (const auto& [name, target] : targets()) std::fprintf(stderr, " %s", name.c_str());
+    std::fputs("\n", stderr);
+    return 2;
+  }
+  const fuzz::Target target = targets().at(argv[1]);
+  uint64_t runs = number(argc, argv, 2, 100'000);
+  uint64_t seed = number(argc, argv, 3, 1);
+  uint64_t first = number(argc, argv, 4, 0);
   for (int signal : {SIGABRT, SIGSEGV, SIGBUS, SIGFPE, SIGILL}) std::signal(signal, on_signal);
   if (__sanitizer_set_death_callback != nullptr) __sanitizer_set_death_callback(tell_run);
-  std::vector<std::string> corpus = fuzz::corpus();
+  std::vector<std::string> corpus = target.corpus();
   for (uint64_t run = first; run < first + runs; ++run) {
     running = run;
     std::string bytes = input(corpus, seed, run);
-    LLVMFuzzerTestOneInput(reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size());
+    target.test_one_input(reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size());
   }
   std::printf("%llu inputs, no crash\n", static_cast<unsigned long long>(runs));
   return 0;

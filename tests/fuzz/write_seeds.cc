@@ -8,7 +8,7 @@ extern "C" int LLVMFuzzerInitialize(int*, char***) {
   const char* directory = std::getenv("MNEME_FUZZ_SEEDS");
   if (directory == nullptr) return 0;
   size_t number = 0;
-  for (const std::string& input : mneme::fuzz::corpus()) {
+  for (const std::string& input : fuzz_corpus()) {
     std::ofstream file(std::string(directory) + "/seed-" + std::to_string(++number), std::ios::binary);
     file << input << std::flush;
     mneme::fuzz::require(file.good(), "MNEME_FUZZ_SEEDS names a writable directory");
