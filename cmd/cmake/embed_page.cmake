@@ -1,7 +1,7 @@
-# Writes a page into a C++ file as the constant CONSTANT, which HEADER declares, so that the program contains the page.
+# Writes a page into a C++ file as the constant CONSTANT, so that the program contains the page.
 # Each {{NAME.css}} and {{NAME.js}} in the HTML file is replaced by that file from the same folder.
 #
-#   cmake -DPAGE=FOLDER/explain -DHEADER=FILE.h -DCONSTANT=kPage -DOUTPUT=FILE.cc -P embed_page.cmake
+#   cmake -DPAGE=FOLDER/explain -DCONSTANT=kPage -DOUTPUT=FILE.cc -P embed_page.cmake
 file(READ ${PAGE}.html text)
 get_filename_component(folder ${PAGE} DIRECTORY)
 string(REGEX MATCHALL "{{[a-z_]+[.](css|js)}}" marks "${text}")
@@ -10,5 +10,5 @@ foreach(mark ${marks})
   file(READ ${folder}/${name} content)
   string(REPLACE ${mark} "${content}" text "${text}")
 endforeach()
-file(WRITE ${OUTPUT} "#include \"${HEADER}\"\n\nnamespace mneme::cmd {\n\n"
-     "const std::string_view ${CONSTANT} = R\"page(${text})page\";\n\n}  // namespace mneme::cmd\n")
+file(WRITE ${OUTPUT} "#include <string_view>\n\nnamespace mneme::cmd {\n\n"
+     "extern const std::string_view ${CONSTANT} = R\"page(${text})page\";\n\n}  // namespace mneme::cmd\n")

@@ -22,3 +22,13 @@
 #include <unordered_map>
 #include <variant>
 #include <vector>
+
+// <chrono> includes <format>, whose inline functions make GCC instantiate the whole formatter in every file: one or two
+// seconds each time, although Mneme formats with fmt. libstdc++ has these two instances, but declares them only for
+// C++20.
+#if _GLIBCXX_RELEASE == 16
+namespace std::__format {
+extern template _Sink_iter<char> __do_vformat_to<char, 1>(_Sink_iter<char>, string_view, format_context&);
+extern template _Sink_iter<wchar_t> __do_vformat_to<wchar_t, 1>(_Sink_iter<wchar_t>, wstring_view, wformat_context&);
+}  // namespace std::__format
+#endif

@@ -330,7 +330,7 @@ void TimeTravel::obey_commands() {
     session_->crashes = 0;
     const std::string_view given = without_blanks(line);
     if (!given.empty())
-      *fmt::format_to_n(session_->last_command, sizeof session_->last_command - 1, "{}", given).out = 0;
+      session_->last_command[given.copy(session_->last_command, sizeof session_->last_command - 1)] = 0;
     if (execute(session_->last_command)) return;
   }
 }

@@ -88,7 +88,7 @@ Result<void> Sender::send_shard(const SavedShard& saved) {
 // Like a library, an index that exists is not replaced. It may also be from an earlier attempt.
 Result<void> Sender::send_index(const kv::indexes::Definition& index) {
   std::vector<std::string_view> words{"FT.CREATE", index.name};
-  words.append_range(index.words());
+  for (const std::string_view word : index.words()) words.push_back(word);
   const Result<protocol::Reply> created = cluster_.execute(client::Commands().add({"SELECT", "0"}).add(words));
   if (created) return {};
   const protocol::Reply listed = TRY(cluster_.execute(client::Commands().add({"SELECT", "0"}).add({"FT._LIST"})));

@@ -192,7 +192,7 @@ bool read_reply(Parser& in, SexpReply& reply) {
 
 void put_value(std::string& out, const SexpValue& value) {
   if (value.kind == SexpValue::Kind::kNum) {
-    fmt::format_to(std::back_inserter(out), "(Num {})", value.num);
+    out += fmt::format("(Num {})", value.num);
     return;
   }
   out += "(String ";
@@ -201,7 +201,7 @@ void put_value(std::string& out, const SexpValue& value) {
 }
 
 size_t value_size(const SexpValue& value) {
-  if (value.kind == SexpValue::Kind::kNum) return fmt::formatted_size("(Num {})", value.num);
+  if (value.kind == SexpValue::Kind::kNum) return fmt::format_int(value.num).size() + 6;  // "(Num " and ")"
   return sexp_atom_size(value.text) + 9;  // "(String " and ")"
 }
 

@@ -212,7 +212,7 @@ class ComposeParser {
     if (!container) return reader_.wrong(hook, container.error().message);
     errand.container = *container;
     for (const auto& [name, value] : variables) errand.environment.push_back(fmt::format("{}={}", name, value));
-    if (fmt::formatted_size("{}{}{}", container->directory, errand.arguments, errand.environment) >
+    if (fmt::format("{}{}{}", container->directory, errand.arguments, errand.environment).size() >
         sim::guest::kMaxErrandBytes)
       return reader_.wrong(hook, "the command of post_start and its variables are larger than the limit of 64 KiB");
     return errand;

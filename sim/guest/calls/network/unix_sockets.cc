@@ -42,7 +42,7 @@ void autobind(Call& call, const HostFd& fd) {
     return;
   const uint64_t first = xxh3(call.kernel.random_bytes(8)) % kNames;
   for (uint64_t nth = 0; nth < kNames; ++nth) {
-    fmt::format_to(&address.sun_path[1], "{:05x}", (first + nth) % kNames);
+    std::ranges::copy(fmt::format("{:05x}", (first + nth) % kNames), &address.sun_path[1]);
     if (::bind(fd.get(), generic, kAddressBytes) == 0 || errno != EADDRINUSE) return;
   }
 }
