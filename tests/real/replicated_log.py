@@ -182,7 +182,7 @@ def test_control_characters_are_escaped_except_in_json(shared_log):
     log = shared_log
     text = "[a\n\x1b,é]"
     wait_until(lambda: log.run("append", text).returncode == 0, 60, "the text is appended")
-    wait_until(lambda: "\n[a\\n\\x1b,é]\n" in log.run("read").stdout, 30, "the text is one harmless line")
+    wait_until(lambda: "[a\\n\\x1b,é]" in log.run("read").stdout.split("\n"), 30, "the text is one harmless line")
     wait_until(lambda: text in json.loads(log.run("read", "--json").stdout).get("lines", []), 30, "JSON has it exactly")
 
 
