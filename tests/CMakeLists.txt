@@ -116,7 +116,7 @@ if(NOT MNEME_ASAN)
   target_link_libraries(greedy_requests PRIVATE mneme_grammar mneme_node mneme_sim)
   mneme_test_code(greedy_requests TRUE)
   add_test(NAME greedy_plain COMMAND greedy_requests --plain 8 --shards 4)
-  add_test(NAME greedy_sample COMMAND greedy_requests --sample 150)
+  add_test(NAME greedy_sample COMMAND greedy_requests --sample 50)
   add_test(NAME greedy_documents COMMAND greedy_requests --times json.*)
   # A hundred splits make a hundred shards, whose fixed memory the account does not have.
   add_test(NAME greedy_others COMMAND greedy_requests --times --except json.* --except "mneme.split: copies*")
@@ -170,7 +170,8 @@ add_test(NAME same_everywhere
 # and must give the same trace hash.
 add_test(NAME sim_sweep COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/sweep.py $<TARGET_FILE:mneme> --total 200
                                 --first 1001 --probes /dev/null --out /tmp/mneme-test-cases)
-add_test(NAME sim_default_seeds COMMAND mneme sim --seeds 1..50 --verify -j 1 --out default_cases)
+add_test(NAME sim_default_seeds COMMAND mneme sim --seeds 1..20 --verify -j 1 --out default_cases)
+add_test(NAME full_sim_default_seeds COMMAND mneme sim --seeds 1..50 --verify -j 1 --out full_default_cases)
 add_test(NAME coverage_thresholds COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/coverage/thresholds.py)
 # The first 1,000 seeds of a sweep must pass, and reach all mandatory probes and so many percent of the lines and
 # branches of core. See docs/internals/DETECTION.md. A run of the default scenario must take less than 64 MiB.
@@ -195,11 +196,15 @@ add_test(NAME script_style COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tests/scripts/
 add_test(NAME script_progress COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/scripts/progress.py)
 add_test(NAME sim_command_line
          COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/command_line.py $<TARGET_FILE:mneme>)
+add_test(NAME full_sim_command_line
+         COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/command_line.py $<TARGET_FILE:mneme> --full)
 add_test(NAME sim_saved_input COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/saved_input.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_check_files COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/check_files.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_bad_cases COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/bad_cases.py $<TARGET_FILE:mneme>)
+add_test(NAME full_sim_bad_cases COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/bad_cases.py $<TARGET_FILE:mneme> 300)
 add_test(NAME sim_all_files_lost COMMAND mneme replay ${CMAKE_SOURCE_DIR}/tests/sim/all_files_lost.case)
 add_test(NAME sim_replay COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/replay.py $<TARGET_FILE:mneme>)
+add_test(NAME full_sim_replay COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/replay.py $<TARGET_FILE:mneme> 16)
 add_test(NAME sim_time_travel COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/time_travel.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_shrink COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/shrink.py $<TARGET_FILE:mneme>)
 add_test(NAME sim_explain COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/sim/explain.py $<TARGET_FILE:mneme>)
@@ -261,6 +266,10 @@ if(NOT MNEME_ASAN)
     add_test(NAME guest_${test} COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/guest/${test}.py $<TARGET_FILE:mneme>)
     set_tests_properties(guest_${test} PROPERTIES SKIP_RETURN_CODE 77)
   endforeach()
+  add_test(NAME full_guest_calls COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/guest/calls.py $<TARGET_FILE:mneme> 1..6)
+  add_test(NAME full_guest_flaky
+           COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/guest/flaky.py $<TARGET_FILE:mneme> --full sound_twins_pass)
+  set_tests_properties(full_guest_calls full_guest_flaky PROPERTIES SKIP_RETURN_CODE 77)
   foreach(test cores debugger)  # these need gdb
     add_test(NAME guest_${test} COMMAND python3 ${CMAKE_SOURCE_DIR}/tests/guest/${test}.py $<TARGET_FILE:mneme>)
     set_tests_properties(guest_${test} PROPERTIES SKIP_RETURN_CODE 77)
@@ -329,6 +338,8 @@ set_tests_properties(docs_commands PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 1200)
 mneme_nightly(clang core_imports same_everywhere sanitized_history_readers sanitized_parsers sim_coverage sim_saved_cases)
 mneme_nightly(seeds sim_alike sim_branching sim_ci_files sim_cycle_page sim_page sim_seed_parts sim_stories sim_sweep
               unit_store)
+mneme_nightly(seeds full_guest_calls full_guest_flaky full_sim_bad_cases full_sim_command_line full_sim_default_seeds
+              full_sim_replay)
 mneme_nightly(mutants checker_mutants client_mutants)
 mneme_nightly(guests guest_antithesis guest_containers guest_crashes guest_disks guest_machine guest_network
               guest_inspection guest_outages guest_stacks

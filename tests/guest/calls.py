@@ -2,7 +2,7 @@
 """Runs the C programs of this folder natively and as guests, which must print the same; and tests that guests cannot
 leave their sandbox. If started as root, does all that as an ordinary user, too.
 
-usage: calls.py MNEME
+usage: calls.py MNEME [SEEDS]
 """
 import os
 import pathlib
@@ -16,6 +16,7 @@ import time
 from common import PASSED, output_of, require, run, scenario, skip_if_forbidden
 
 SOURCES = sorted(pathlib.Path(__file__).parent.glob("*.c"))
+SEEDS = sys.argv[2] if len(sys.argv) > 2 else "1..2"
 NOBODY = {"user": 65534, "group": 65534, "extra_groups": []}
 
 
@@ -30,7 +31,7 @@ def same_output(mneme, folder, program, how):
     path = scenario(folder, f"{folder}/{program} && sleep 100", f'restart = "never"\n{aborts}')
     lines, done = output_of(mneme, path, **how)
     require(comparable(lines) == comparable(native.stdout.splitlines()), f"{program} prints\n{native.stdout}", done)
-    done = run(mneme, "sim", path, "--seeds", "1..6", "--verify", **how)
+    done = run(mneme, "sim", path, "--seeds", SEEDS, "--verify", **how)
     require(done.returncode == PASSED, f"{program} runs alike twice, with several schedules", done)
 
 

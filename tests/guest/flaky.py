@@ -1,12 +1,15 @@
 #!/usr/bin/env python3
 """Tests that `mneme test` makes flaky tests fail, repeats and explains them, and passes sound ones.
 
-usage: flaky.py MNEME [TEST...]
+usage: flaky.py MNEME [--full] [TEST...]
+
+--full runs the sound twins with 8 seeds instead of 2.
 """
 import json
 import os
 import pathlib
 import re
+import sys
 import tempfile
 from xml.etree import ElementTree
 
@@ -16,6 +19,10 @@ SOURCE = pathlib.Path(__file__).with_name("flaky.cc")
 KINDS = {"start": "test failed", "update": "test failed", "wake-up": "deadlock", "deadlock": "deadlock",
          "order": "test failed", "timeout": "test failed", "sleep": "test failed", "clock": "test failed"}
 NOT_REPRODUCED = 5
+SOUND_SEEDS = 2
+if "--full" in sys.argv:
+    sys.argv.remove("--full")  # run_tests() takes the other arguments as names of tests
+    SOUND_SEEDS = 8
 BUILD = tempfile.TemporaryDirectory()
 os.environ["XDG_STATE_HOME"] = f"{BUILD.name}/state"
 
@@ -48,7 +55,8 @@ def each_kind_is_found_and_repeats(mneme, folder):
 
 def sound_twins_pass(mneme, folder):
     line = " && ".join(f"{program()} {kind} sound" for kind in KINDS)
-    expect_of(mneme, folder, PASSED, ["8 passed"], "test", "--seeds", "1..8", "--verify", "--", "sh", "-c", line)
+    expect_of(mneme, folder, PASSED, [f"{SOUND_SEEDS} passed"], "test", "--seeds", f"1..{SOUND_SEEDS}", "--verify",
+              "--", "sh", "-c", line)
 
 
 def the_story_names_the_race(mneme, folder):

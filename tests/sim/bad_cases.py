@@ -97,7 +97,7 @@ def changed(random_):
 
 
 def main():
-    mneme, rounds = sys.argv[1], int(sys.argv[2]) if len(sys.argv) > 2 else 300
+    mneme, rounds = sys.argv[1], int(sys.argv[2]) if len(sys.argv) > 2 else 60
     random_ = random.Random(1)
     texts = [*MISTAKES, *(CASE[:at] for at in range(1, len(CASE), 3)), *(changed(random_) for _ in range(rounds))]
     wrong = []

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Tests how the simulator's commands answer wrong arguments and output that cannot be written.
 
-usage: command_line.py MNEME
+usage: command_line.py MNEME [--full]
+
+Without --full, the examples of --help run only a part of a range of seeds, and `corpus add` does not shrink.
 """
 import json
 import os
@@ -12,12 +14,17 @@ import subprocess
 import sys
 import tempfile
 
+import small_runs
+
 VIOLATED, USAGE, INCONCLUSIVE, IO, INTERRUPTED = 1, 2, 4, 74, 130
 SMALL = ["sim", "calm", "--seed", "1", "--set", "duration=2000", "operations=100", "audit=reads", "--out",
          "/tmp/mneme-test-cases"]
-# Seeds of which some fail, as in reports.py. Their report is longer than the buffer of stdout.
-LONG = ["sim", "--seeds", "1..40", "--keep-going", "--set", "duration=5000", "--set", "operations=200", "--set",
-        "heal_timeout=1000", "--set", "rots=5", "--out", "/tmp/mneme-test-cases"]
+# Seeds that fail. Their report is longer than the buffer of stdout.
+LONG = ["sim", "--seeds", "1..16", "--keep-going", *small_runs.SMALL, "latency=1500ms", "heal_timeout=1s", "--out",
+        "/tmp/mneme-test-cases"]
+FULL = sys.argv[2:] == ["--full"]
+# The examples of `shrink` and `explain` have already shrunk the seed that `corpus add` gets.
+SHORTER = {"MNEME_CORPUS_NO_SHRINK": "true"}
 MISTAKES = [
     (["smi"], "unknown command 'smi'; the nearest is 'sim'"),
     (["frobnicate"], "unknown command 'frobnicate'"),
@@ -220,7 +227,8 @@ def examples_work(mneme):
             for example in examples:
                 if example.split()[1:] == ["sim"]:
                     continue
-                done = run(*example.split(), cwd=folder)
+                variables = {} if FULL else SHORTER | ({"MNEME_SIM_SHARD": "0/20"} if "--seeds" in example else {})
+                done = run(*example.split(), cwd=folder, env={**os.environ, **variables})
                 if done.returncode not in (0, VIOLATED):
                     wrong.append(f"{example}: exit code {done.returncode}: {done.stderr}")
     return wrong

@@ -11,11 +11,10 @@ import sys
 import tempfile
 import xml.etree.ElementTree
 
+from small_runs import FAILING, LIGHT, SMALL
+
 VIOLATED, USAGE = 1, 2
-# Small runs with so little time to heal that some fail, as in branching.py.
-FAILING = ["--seeds", "1..40", *(word for setting in ("duration=5000", "operations=200", "heal_timeout=1000", "rots=5")
-                                 for word in ("--set", setting))]
-CALM = ["calm", "--seeds", "1..2", "--set", "duration=2000", "--set", "operations=100"]
+CALM = ["calm", "--seeds", "1..2", *SMALL]
 # A case whose run passes. The corpus takes it only if a property failed once.
 PASSING = """format = 1
 build = "abc1234 gcc-13 release"
@@ -65,7 +64,7 @@ def only_failures_are_added(corpus):
     require(missing.returncode == USAGE and "cannot read the folder corpsu" in missing.stderr,
             "a folder that is named must exist", missing)
 
-    found = corpus.run("sim", *FAILING, "--json")
+    found = corpus.run("sim", "--seeds", "1..40", *FAILING, "--json")
     require(found.returncode == VIOLATED, "some seeds fail", found)
     failure = json.loads(found.stdout)["failures"][0]
     name = os.path.basename(failure["case"])
@@ -91,7 +90,8 @@ def only_failures_are_added(corpus):
 
 
 def failures_are_shrunk(corpus):
-    corpus.run("sim", "--seed", "7", "--set", "latency=500ms", "heal_timeout=1s", "duration=2s", "--out", "slow")
+    corpus.run("sim", "--seed", "7", "--set", "latency=500ms", "heal_timeout=1s", "duration=2s", *LIGHT,
+               "--out", "slow")
     for folder, flags in (("whole", ["--no-shrink"]), ("small", [])):
         done = corpus("add", "slow/kv-7.case", "--dir", folder, *flags)
         require(done.returncode == 0 and os.listdir(f"{corpus.folder}/{folder}") == ["kv-7.case"], "one file", done)

@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
 """Tests `mneme replay` with case files.
 
-usage: replay.py MNEME
+usage: replay.py MNEME [STORIES]
+
+STORIES is the number of whole seeds whose stories are measured.
 """
+import functools
 import json
 import os
 import re
@@ -10,11 +13,11 @@ import subprocess
 import sys
 import tempfile
 
+from small_runs import FAILING, SMALL
+
 VIOLATED, USAGE, NOT_REPRODUCED, IO = 1, 2, 5, 74
 LINE = re.compile(r" *(\d+) +(\d+\.\d{6}) +(\w+) +(\w+) +(.*)")  # event, time, machine, area, text
-# Small runs with so little time to heal that some fail, as in branching.py.
-FAILING = ["--seeds", "1..40", *(word for setting in ("duration=5000", "operations=200", "heal_timeout=1000", "rots=5")
-                                 for word in ("--set", setting))]
+STORIES = int(sys.argv[2]) if len(sys.argv) > 2 else 4
 # A case of a small run that passes.
 CASE = """format = 1
 build = "abc1234 gcc-13 release"
@@ -39,8 +42,13 @@ def run(*command):
     return subprocess.run(command, capture_output=True, text=True, timeout=120)
 
 
+@functools.cache
+def plain_replay(mneme, case):
+    return run(mneme, "replay", case)
+
+
 def settings_override_the_case(mneme, case):
-    plain = run(mneme, "replay", case)
+    plain = plain_replay(mneme, case)
     require(plain.returncode == 0, "the case passes", plain)
     changed = run(mneme, "replay", case, "--set", "operations=50")
     same = run(mneme, "replay", "2", "--set", "duration=2000", "--set", "operations=50", "tamperings=0", "intrusions=0",
@@ -55,9 +63,9 @@ def until_ends_only_longer_runs(mneme, case):
     cut = run(mneme, "replay", case, "--until", "1s")
     require(cut.returncode == 0 and cut.stdout.startswith("stopped at 1s, before the end"), "--until ends a run", cut)
     whole = run(mneme, "replay", case, "--until", "500s")
-    require(whole.returncode == 0 and whole.stdout == run(mneme, "replay", case).stdout,
+    require(whole.returncode == 0 and whole.stdout == plain_replay(mneme, case).stdout,
             "a run that ends before --until has its usual result", whole)
-    found = run(mneme, "sim", *FAILING, "--json", "--out", os.path.dirname(case))
+    found = run(mneme, "sim", "--seeds", "1..40", *FAILING, "--json", "--out", os.path.dirname(case))
     require(found.returncode == VIOLATED, "some seeds fail", found)
     failing = json.loads(found.stdout)["failures"][0]["case"]
     failed = run(mneme, "replay", failing, "--until", "500s")
@@ -72,10 +80,11 @@ def until_ends_only_longer_runs(mneme, case):
             "a case that fails in another way is a failure", other)
 
 
+@functools.cache
 def trace(mneme, case, *flags):
     done = run(mneme, "replay", case, *flags)
     *lines, result = done.stdout.splitlines()
-    require(done.returncode == 0 and result == run(mneme, "replay", case).stdout.strip(), f"{flags}: same run", done)
+    require(done.returncode == 0 and result == plain_replay(mneme, case).stdout.strip(), f"{flags}: same run", done)
     require(lines and all(map(LINE.fullmatch, lines)), f"{flags}: every line has all columns", done)
     return [LINE.fullmatch(line).groups() for line in lines], done
 
@@ -138,7 +147,7 @@ def former_names_are_only_for_case_files(mneme, case):
 
 def branches_can_leave_at_an_event(mneme):
     def events(*flags):
-        done = run(mneme, "replay", "1", "--set", "duration=2000", "operations=100", "-vv", *flags)
+        done = run(mneme, "replay", "1", *SMALL, "-vv", *flags)
         return [line for line in done.stdout.splitlines() if LINE.fullmatch(line)], done
 
     whole, _ = events()
@@ -156,7 +165,7 @@ def branches_can_leave_at_an_event(mneme):
 
 def stories_have_about_100_lines(mneme):
     lengths = []
-    for seed in map(str, range(1, 17)):
+    for seed in map(str, range(1, STORIES + 1)):
         done = run(mneme, "replay", seed, "--trace", "--set", "kind=cluster")
         lengths.append(done.stdout.count("\n"))
         require(not re.search(r" c\d+ +process | ambush: | over: ", done.stdout), "routine lines are left out", done)

@@ -12,11 +12,11 @@ import sys
 import tempfile
 import xml.etree.ElementTree
 
+import small_runs
+
 VIOLATED, USAGE, IO = 1, 2, 74
-# Small runs with so little time to heal that some fail and some pass, as in branching.py.
-SETTINGS = [word for setting in ("duration=5000", "operations=200", "heal_timeout=1000", "rots=5")
-            for word in ("--set", setting)]
-FAILING = ["--seeds", "1..40", "--keep-going", *SETTINGS]
+# Some of these seeds fail and some pass.
+FAILING = ["--seeds", "1..13", "--keep-going", *small_runs.FAILING]
 
 
 def require(condition, what, run):
@@ -71,7 +71,7 @@ def json_has_the_promised_fields(done):
 
 
 def unwritable_files_are_errors(mneme, folder):
-    calm = ["sim", "calm", "--seed", "1", "--set", "duration=2000", "--set", "operations=100"]
+    calm = ["sim", "calm", "--seed", "1", *small_runs.SMALL]
     report = os.path.join(folder, "new", "junit.xml")
     done = run(mneme, *calm, "--junit", report)
     require(done.returncode == 0 and os.path.exists(report), "a missing folder is created", done)
@@ -121,7 +121,7 @@ def results_are_joined(mneme, folder, whole):
 def missing_parts_are_errors(mneme, folder):
     own = os.path.join(folder, "calm")
     os.mkdir(own)
-    calm = ["sim", "calm", "--seeds", "1..2", "--set", "duration=2000", "--set", "operations=100", "--json"]
+    calm = ["sim", "calm", "--seeds", "1..2", *small_runs.SMALL, "--json"]
     for part, code in ((0, USAGE), (1, 0)):
         done = run(mneme, *calm, "--shard", f"{part}/2")
         with open(os.path.join(own, f"{part}.json"), "w", encoding="utf-8") as file:

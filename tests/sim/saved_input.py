@@ -10,13 +10,15 @@ import subprocess
 import sys
 import tempfile
 
+from small_runs import LIGHT
+
 USAGE = 2
 MNEME = os.path.abspath(sys.argv[1])
 SMALL = ["--set", "duration=500ms", "operations=10", "audit=reads"]
 CONFIG = '# a short run\nscenario = "calm"\nseed = 3\nset = ["duration=500ms", "operations=10", "audit=reads"]\n'
 SCENARIO = ('# a short run\nextends = "calm"\n\n[workload]\nduration = "500ms"\noperations = 10\n'
             '[properties]\naudit = "reads"\n')
-OPTIONS = "[options]\nduration = 500\noperations = 10\n"
+OPTIONS = "\n".join(["[options]", *LIGHT, "duration=500", "operations=10\n"]).replace("=", " = ")
 CASE = f"# mneme case\nformat = 2\nseed = 3\n\n{OPTIONS}# end of the case\n"
 OLD_CASE = f"# mneme case\nformat = 1\nseed = 3\n\n{OPTIONS}"
 READERS = {"config": ["sim", "--json", "--config"], "scenario": ["sim", "--json", "--seed", "3"], "case": ["replay"],

@@ -3,6 +3,7 @@
 
 usage: time_travel.py MNEME
 """
+import functools
 import os
 import re
 import shutil
@@ -24,6 +25,11 @@ def require(condition, what, output):
 
 def replay(*flags, **more):
     return subprocess.run([MNEME, "replay", *RUN, *flags], capture_output=True, text=True, timeout=120, **more)
+
+
+@functools.cache
+def usual_result():
+    return replay().stdout
 
 
 def travel(at, *commands):
@@ -95,7 +101,7 @@ def unsynced_bytes_are_shown():
 
 
 def run_stays_the_same():
-    usual = replay().stdout
+    usual = usual_result()
     gone = travel("3s", "back 700", "step", "go 28.5s", "nodes", "go 4s", "flight", "go end", "back 2000", "go end")
     require(gone.count(usual) == 2 and usual.startswith("pass "), "the result and the trace hash stay", usual + gone)
 
@@ -186,7 +192,7 @@ def debugger_shows_the_code():
     if "ptrace: Operation not permitted" in done.stdout + done.stderr:
         return  # a container without the right to debug
     require("start_leading" in done.stdout, "gdb stops in the code that reaches the probe", done)
-    require(replay().stdout in done.stdout, "the run under gdb is the same", done)
+    require(usual_result() in done.stdout, "the run under gdb is the same", done)
 
 
 def main():

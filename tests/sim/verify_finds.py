@@ -13,10 +13,12 @@ import subprocess
 import sys
 import tempfile
 
+import small_runs
+
 EVENT = 1000  # as in unsteady.cc
 DIVERGED = 3
 # Small runs, but with many more than EVENT events.
-SMALL = ["--set", "duration=2000", "--set", "operations=100", "--verify"]
+SMALL = [*small_runs.SMALL, "--verify"]
 
 
 def require(condition, what, run):
