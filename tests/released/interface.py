@@ -11,6 +11,7 @@ What is removed on purpose leaves the list, and gets a step in CHANGELOG.md. A l
     scenario storm                            option cluster heartbeat 5ms..10000ms
     json sim failures[].seed number           header mneme/sim/run/system.h
 """
+import collections
 import json
 import os
 import pathlib
@@ -20,7 +21,7 @@ import sys
 import tempfile
 from typing import Any, Iterator
 
-from nodes import PORT, Connection, Nodes, harness, host_of, reserve_addresses
+from nodes import FLAGS, harness
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.append(str(HERE.parents[1] / "script"))
@@ -87,10 +88,24 @@ def options() -> Iterator[str]:
                 yield from (f"option {section} {name} {value}" for value in values)
 
 
-def takes_option(section: str, name: str, value: str) -> bool:
-    """Tries the value in a scenario. The second key ends the command."""
-    pathlib.Path("scenario.toml").write_text(f'[{section}]\n{name} = "{value}"\nzzz = 1\n', encoding="utf-8")
-    return "scenario.toml:3: unknown option 'zzz'" in run("sim", "scenario.toml").stderr
+def takes_options(section: str, lines: list[str]) -> bool:
+    """Tries the values of these lines in one scenario. The first wrong key ends the command, at the latest `zzz`."""
+    keys = "".join(f'{name} = "{value}"\n' for _, _, name, value in map(str.split, lines))
+    pathlib.Path("scenario.toml").write_text(f"[{section}]\n{keys}zzz = 1\n", encoding="utf-8")
+    return f"scenario.toml:{len(lines) + 2}: unknown option 'zzz'" in run("sim", "scenario.toml").stderr
+
+
+def taken_options(released: list[str]) -> Iterator[str]:
+    """Yields the released options that the program takes. A batch has one section, and one value of each option."""
+    batches: dict[tuple[str, int], list[str]] = collections.defaultdict(list)
+    values_seen: collections.Counter[str] = collections.Counter()
+    for line in released:
+        if line.startswith("option "):
+            _, section, name, _ = line.split()
+            values_seen[name] += 1
+            batches[section, values_seen[name]].append(line)
+    for (section, _), lines in batches.items():
+        yield from lines if takes_options(section, lines) else (one for one in lines if takes_options(section, [one]))
 
 
 def fields(value: Any, path: str) -> Iterator[str]:
@@ -135,24 +150,31 @@ def json_of_simulator() -> Iterator[str]:
 
 
 def json_of_nodes() -> Iterator[str]:
-    reserve_addresses()
-    nodes = Nodes(MNEME, os.getcwd(), 3)
-    node = ["--node", f"{host_of(1)}:{PORT}"]
+    # The ports are free ones, so this test need not wait for the fixed addresses of data.py.
+    nodes = harness.Cluster(MNEME, os.getcwd(), shards=2, flags=FLAGS, listen=True).start(version=1, seconds=40)
+    first = nodes.nodes[0]
+    node = ["--node", first.address]
+
+    def cluster(*arguments: str) -> str:
+        done = run("cluster", *arguments, *node)
+        harness.require(done.returncode == 0, f"{arguments}: {done.stdout}{done.stderr}")
+        return done.stdout
+
     # The shard map takes no changes in the first moments of its leader. A term shows that it has taken a report.
-    nodes.cluster("init")
-    harness.wait_until(lambda: all(shard["term"] for shard in json.loads(nodes.cluster("status", "--json"))["shards"]),
-                       30, "all shards have reported their leaders")
+    cluster("init")
+    harness.wait_until(lambda: all(shard["term"] for shard in json.loads(cluster("status", "--json"))["shards"]),
+                       30, "all shards have reported their leaders", 0.2)
     # A transfer to the leader is refused, so one of the two succeeds.
     for command in ("init", "status", "split 2 --dry-run", "split 2", "transfer 2 1", "transfer 2 2", "copies 2",
                     "remove 3 --shard 2", "move 2 1 3 --dry-run", "move 2 1 3", "add 2 1", "rebalance --dry-run",
                     "drain 3 --dry-run", "remove 3 --dry-run"):
         yield from json_of(f"cluster {command.split()[0]}", "cluster", *command.split(), *node)
-    yield from json_of("bench", "bench", "-h", host_of(1), "-p", str(PORT), "--requests", "20", "--clients", "1")
+    yield from json_of("bench", "bench", "-h", first.ip, "-p", str(first.port), "--requests", "20", "--clients", "1")
     yield from json_of("backup", "backup", "saved", *node)
     yield from json_of("backup --list", "backup", "saved", "--list")
     yield from json_of("export", "export", "dump.rdb", *node)
     yield from json_of("import", "import", "dump.rdb", "--replace", *node)
-    Connection(1).require(b"+OK", "FLUSHALL")
+    harness.require(first.connect().call("FLUSHALL") == b"OK", "FLUSHALL succeeds")
     yield from json_of("restore", "restore", "saved", *node)
     nodes.terminate()
     yield from json_of("cluster recover", "cluster", "recover", "n1", "n2", "n3", "--dry-run")
@@ -192,10 +214,9 @@ def compare() -> int:
     (path,) = HERE.glob("*.txt")
     released = path.read_text(encoding="utf-8").splitlines()
     assert released, "the list is not empty"
-    present = all_but_options(HERE.parents[1])
+    present = {*all_but_options(HERE.parents[1]), *taken_options(released)}
     present |= {line.rsplit(" ", 1)[0] + " any" for line in present if line.startswith("json ")}
-    gone = [f"release {path.stem} has this, and it is gone: {line}" for line in released
-            if not (takes_option(*line.split()[1:]) if line.startswith("option ") else line in present)]
+    gone = [f"release {path.stem} has this, and it is gone: {line}" for line in released if line not in present]
     print("\n".join(gone) or f"all {len(released)} released items exist")
     return 1 if gone else 0
 
