@@ -11,8 +11,8 @@ set(valkey --server=${peers}/valkey-server/bin/valkey-server)
 set(redis_8 --server=${peers}/redis-server/bin/redis-server)
 
 # The tests of these files that have the marker `nightly` are a second ctest test, real_NAME_nightly.
-set(partly_nightly clients differential eviction pipelines_and_large_requests replica_catch_up search sentinel
-                   sharded_search)
+set(partly_nightly clients differential eviction pipelines_and_large_requests replica_catch_up
+                   same_results_as_valkey search sentinel sharded_search)
 set(options_of_differential_nightly ${valkey})
 set(options_of_kubernetes_updates --kubernetes=${peers}/kubernetes-server/bin)
 
@@ -67,8 +67,8 @@ set_tests_properties(real_packet_loss PROPERTIES COST 50)
 # These wait for timeouts, or try many cases of one kind.
 set(slow answers beyond_memory btrfs changed_disks_and_addresses clients_nightly costly_inputs exhaustion expiry
          full_disk greedy_requests hostile keyspace_scan large_values late_address memory_bound outside packet_loss
-         pipelines_and_large_requests_nightly replace replica_catch_up_nightly search_nightly sharded_search_nightly
-         sick_node sick_states strangers syncs torture typed_input)
+         pipelines_and_large_requests_nightly replace replica_catch_up_nightly same_results_as_valkey_nightly
+         search_nightly sharded_search_nightly sick_node sick_states strangers syncs torture typed_input)
 list(TRANSFORM slow PREPEND real_)
 mneme_nightly(nodes ${slow})
 mneme_nightly(apps real_apps real_apps_failover real_exporter real_monitoring real_package real_sentinel_nightly

@@ -10,7 +10,7 @@ import pytest
 
 import harness
 from harness import ErrorReply, request, require
-from support.layouts import A, B, KEYS, SHARDS, key_in, mset
+from support.layouts import A, B, KEYS, SHARDS, key_in, mset, one_shard_is_nightly
 from support.text_clients import concurrently, text_connection
 
 
@@ -172,6 +172,7 @@ def test_a_numbered_mset_is_atomic(store, writes):
 
 
 @pytest.mark.parametrize("count", [70_000, nightly(140_000)])
+@one_shard_is_nightly
 def test_long_msets_do_not_mix(store, count):
     clients = store.clients(2)
     keys = [f"k{n}" for n in range(count)]
@@ -191,6 +192,7 @@ DELETE_BY_SCAN = """local cursor = '0'
 @pytest.mark.parametrize("script, count", [pytest.param(DELETE_BY_TAG, 140_000, id="by-tag-140000"),
                                            pytest.param(DELETE_BY_SCAN, 5000, id="by-scan-5000"),
                                            nightly(DELETE_BY_SCAN, 140_000, id="by-scan-140000")])
+@one_shard_is_nightly
 def test_a_script_deletes_many_keys(store, script, count):
     client = store.client()
     fill(client, "cache:", count)

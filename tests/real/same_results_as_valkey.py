@@ -13,7 +13,7 @@ import pytest
 
 import harness
 from harness import ErrorReply, eventually, request
-from support.layouts import A, B, KEYS, SHARDS, key_in, key_per_shard, mset
+from support.layouts import A, B, KEYS, SHARDS, key_in, key_per_shard, mset, one_shard_is_nightly
 from support.text_clients import concurrently
 
 TRIES = 20  # of a race
@@ -23,10 +23,10 @@ CLOCK_ROUNDING_MS = 2  # an expiry is converted to the shard's log time and back
 
 # --- Races: the result must be that of one of the two serial orders
 
-def race(store, first, second, observe, allowed, prepare=()):
+def race(store, first, second, observe, allowed, prepare=(), tries=TRIES):
     """Sends two commands through two nodes at once. observe(client, replies) must return a member of `allowed`."""
     clients, wrong = store.clients(3), []
-    for number in range(TRIES):
+    for number in range(tries):
         one, other, observer = (clients[(number + n) % 3] for n in range(3))
         observer.pipeline(prepare)
         one.send(request(*first))
@@ -35,7 +35,7 @@ def race(store, first, second, observe, allowed, prepare=()):
         other.send(request(*second))
         if (seen := observe(observer, [one.receive(), other.receive()])) not in allowed:
             wrong.append(seen)
-    assert not wrong, f"{len(wrong)} of {TRIES} tries match no serial order, such as {wrong[:1]}"
+    assert not wrong, f"{len(wrong)} of {tries} tries match no serial order, such as {wrong[:1]}"
 
 
 def load_library(edition, padding=0):
@@ -81,27 +81,33 @@ def test_script_flush_and_load_have_a_serial_order(store):
          [(["OK", sha], [1], {1}), (["OK", sha], [0], {"NOSCRIPT"})])
 
 
+@one_shard_is_nightly
 def test_swapdb_and_flushdb_have_a_serial_order(store):
     race(store, ["SWAPDB", 0, 1], ["FLUSHDB"], lambda client, replies: replies + databases(client, 2),
          [["OK", "OK", {None}, {"0"}], ["OK", "OK", {"1"}, {None}]], fill_databases(2))
 
 
+@one_shard_is_nightly
 def test_two_swapdbs_have_a_serial_order(store):
     race(store, ["SWAPDB", 0, 1], ["SWAPDB", 1, 2], lambda client, replies: replies + databases(client, 3),
          [["OK", "OK", {"1"}, {"2"}, {"0"}], ["OK", "OK", {"2"}, {"0"}, {"1"}]], fill_databases(3))
 
 
 @pytest.mark.parametrize("keys", [[A, B], KEYS], ids=["two-keys", "all-shards"])
+@one_shard_is_nightly
 def test_two_msets_have_a_serial_order(store, keys):
     race(store, mset(keys, 1), mset(keys, 2), lambda client, replies: [*replies, set(client.call("MGET", *keys))],
          [["OK", "OK", {"1"}], ["OK", "OK", {"2"}]])
 
 
-def test_del_and_rename_have_a_serial_order(store):
+@pytest.mark.parametrize("tries", [8, pytest.param(TRIES, marks=pytest.mark.nightly)], ids="tries={}".format)
+@one_shard_is_nightly
+def test_del_and_rename_have_a_serial_order(store, tries):
     """The pairs of keys differ in which nodes lead their shards."""
     for command, a, b in zip(itertools.cycle(["DEL", "UNLINK"]), KEYS[:8], reversed(KEYS)):
         race(store, ["RENAME", a, b], [command, a, b], lambda client, replies: replies + client.call("MGET", a, b),
-             [["OK", 1, None, None], [ErrorReply("ERR no such key"), 1, None, None]], [["DEL", b], ["SET", a, 1]])
+             [["OK", 1, None, None], [ErrorReply("ERR no such key"), 1, None, None]], [["DEL", b], ["SET", a, 1]],
+             tries)
 
 
 # --- Time. A key in ARGV is locked only when the script reaches it, so later than the declared keys.
@@ -400,6 +406,7 @@ def test_thirty_clients_update_the_same_keys_without_loss(store):
 
 
 @pytest.mark.parametrize("count, value", [(66_000, "1"), (36, "x" * 1_000_000)], ids=["many-keys", "long-values"])
+@one_shard_is_nightly
 def test_mset_and_del_may_exceed_a_cross_shard_commit(store, count, value):
     client = store.client()
     keys = [f"{n:070}" for n in range(count)]
@@ -409,6 +416,7 @@ def test_mset_and_del_may_exceed_a_cross_shard_commit(store, count, value):
     assert client.call("DBSIZE") == 0, "keys after DEL"
 
 
+@one_shard_is_nightly
 def test_a_script_reads_small_fields_of_many_large_hashes(store):
     client, count, data = store.client(), 1000, b"x" * 100_000
     for first in range(0, count, 20):
@@ -459,6 +467,7 @@ def test_a_kill_during_function_load_leaves_one_edition(store):
                 lambda seen: [type(edition) for edition in seen] == [int])
 
 
+@one_shard_is_nightly
 def test_a_kill_during_swapdb_leaves_all_shards_alike(store):
     def observe(client):
         try:

@@ -3,12 +3,18 @@ import binascii
 import contextlib
 import itertools
 
+import pytest
+
 import harness
 from support.text_clients import text_connection
 
 SHARDS = 16
 # A busy machine causes neither UNCERTAIN nor an election, which may lose events. The budget allows long commands.
 FLAGS = ["--request-timeout", "30000", "--election-timeout", "3000", "--max-memory", "2gb"]
+
+# Decorates a costly test with the fixture `store` that is about the work between shards. One shard is only its control.
+one_shard_is_nightly = pytest.mark.parametrize(
+    "shared_store", [pytest.param(1, marks=pytest.mark.nightly), SHARDS], indirect=True, ids="shards={}".format)
 
 
 def key_in(shard, prefix):
