@@ -9,6 +9,8 @@ import harness
 from harness import Cluster, Connection, Node, wait_until
 from support.admin import add_admin_ports, get, overview, wait_for_readiness
 
+pytestmark = pytest.mark.usefixtures("small_segments")
+
 
 def ready_node(binary, *flags):
     node = Node(binary, harness.temporary_directory(), flags=flags)

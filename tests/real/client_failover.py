@@ -9,6 +9,8 @@ import harness
 
 redis = pytest.importorskip("redis", reason="python3-redis not found (apt install python3-redis)")
 
+pytestmark = pytest.mark.usefixtures("small_segments")
+
 
 def write_until_it_works(master, key):
     def write():

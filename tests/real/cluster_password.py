@@ -3,8 +3,12 @@
 tests/released/data.py tests how a cluster of version 5 takes over the passwords of its nodes.
 """
 
+import pytest
+
 from harness import Node, wait_until
 from support.logins import OK, PATIENCE, accepted, logged_in, require_only, restart, status
+
+pytestmark = pytest.mark.usefixtures("small_segments")
 
 
 def test_a_changed_password_holds_on_all_nodes_and_through_restarts(binary, start_cluster):
@@ -32,7 +36,7 @@ def test_a_changed_password_holds_on_all_nodes_and_through_restarts(binary, star
     for node in nodes:
         restart(node, "two")
         require_only([node], "two", [""])
-    wait_until(lambda: status(binary, first, "two")[0] == 0, PATIENCE, "the status is clean with the new flags")
+    wait_until(lambda: status(binary, first, "two")[0] == 0, PATIENCE, "the status is clean with the new flags", 0.1)
 
     joiner = Node(binary, cluster.directory, 4, join=first.address).listening(PATIENCE)
     require_only([joiner], "two", [""])

@@ -2,12 +2,16 @@
 
 import json
 
+import pytest
+
 import harness
 from harness import Connection, Node, wait_until
 from support.cluster_operator import Operator, empty_node, serves_with
 from support.exit_codes import CONFIGURATION, UNAVAILABLE, USAGE
 
 KEYS = [f"key {number}".encode() for number in range(500)]
+
+pytestmark = pytest.mark.usefixtures("small_segments")
 
 
 def recover(binary, *words, code=0):
@@ -35,7 +39,7 @@ def test_one_survivor_of_three_grows_to_three_replicas_again(binary, directory, 
     assert has_all_keys(survivor), "all keys can be read"
     second.kill()
     operator = Operator(binary, survivor.port)
-    wait_until(lambda: "mneme cluster recover" in str(operator.status()["wrong"]), 30, "status names the command")
+    wait_until(lambda: "mneme cluster recover" in str(operator.status()["wrong"]), 30, "status names the command", 0.1)
     for flags in ([], ["--dry-run"]):
         assert "stop the node" in recover(binary, survivor.data, *flags, code=UNAVAILABLE), "the node must be stopped"
     survivor.kill()
@@ -69,7 +73,7 @@ def test_a_shard_without_a_survivor_waits_until_its_loss_is_accepted(binary, dir
     survivor.start()
     operator = Operator(binary, survivor.port)
     wait_until(lambda: f"--accept-loss {lost[0]}" in operator.run("status", "--json").stdout, 30,
-               "status names the flag")
+               "status names the flag", 0.1)
     print(operator.run("status").stdout, flush=True)
     survivor.kill()
     assert "starts empty" in recover(binary, "--accept-loss", ",".join(lost), survivor.data), "the loss is accepted"

@@ -17,6 +17,8 @@ import harness
 from harness import Connection, Node
 from support.admin import add_admin_ports, overview
 
+pytestmark = pytest.mark.usefixtures("small_segments")
+
 
 def read_words(file):
     return [file.readline().strip() for _ in range(2 * int(file.readline()[1:]))][1::2]
@@ -72,13 +74,13 @@ def test_one_reachable_node_tells_about_the_others(binary, start_cluster):
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         harness.wait_until(lambda: (now := status())[0] == 0 and not now[1]["wrong"], 30,
-                           "a healthy cluster has no problem")
+                           "a healthy cluster has no problem", 0.1)
         shown = status()[1]
         assert ([node.get("relayed") for node in shown["nodes"]] == [None, True, True]
                 and "n2 is shown as n1 sees it" in str(shown["warnings"])), f"status says where it has looked: {shown}"
         third.kill()
         harness.wait_until(lambda: [node["answers"] for node in status()[1]["nodes"]] == [True, True, False], 30,
-                           "a dead node is still reported")
+                           "a dead node is still reported", 0.1)
 
 
 def test_a_grown_node_is_advised_to_raise_its_replication_factor(binary, directory):
@@ -93,11 +95,11 @@ def test_a_grown_node_is_advised_to_raise_its_replication_factor(binary, directo
     assert "copies" not in cluster("status"), "a single node gets no advice"
     for advice in "data; add a node, and run `mneme cluster copies 3`", "data; run `mneme cluster copies 3`":
         nodes.append(Node(binary, directory, len(nodes) + 1, join=address).started())
-        harness.wait_until(lambda: advice in cluster("status"), 60, f"status says: {advice}")
+        harness.wait_until(lambda: advice in cluster("status"), 60, f"status says: {advice}", 0.1)
     harness.wait_until(lambda: advice in str(overview(first)["warnings"]), 60, "the status page says the same")
     cluster("copies", "3")
     harness.wait_until(lambda: "3 replicas of each" in (text := cluster("status")) and "copies" not in text, 60,
-                       "the advice ends")
+                       "the advice ends", 0.1)
 
 
 @pytest.fixture(scope="module")

@@ -125,6 +125,18 @@ def directory():
     return harness.temporary_directory()
 
 
+@pytest.fixture(scope="module")
+def small_segments():
+    """Gives all nodes of a file log segments of 2 MiB, unless they have --segment.
+
+    A new node fills two segments with zeros, which at the default size is most of the cost of its start. This is for
+    files that write little, and that test neither the defaults nor the disk.
+    """
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("MNEME_SEGMENT", "2")
+        yield
+
+
 @pytest.fixture(scope="session")
 def start_node(binary):
     """start_node(*flags, **options) returns a single harness.Node that serves, with a directory of its own."""

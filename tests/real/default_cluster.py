@@ -67,7 +67,7 @@ def test_three_founders_are_one_standalone_redis(binary, start_cluster):
     assert {mode(node) for node in nodes} == {"standalone"}, "all nodes call the cluster standalone"
     dumps_are_whole(nodes)
     wait_until(lambda: "reshard --shards 4" in status(binary, first).get("advice", ""), PATIENCE,
-               "status advises a reshard")
+               "status advises a reshard", 0.1)
 
     first.terminate()
     first.command += ["--appear", "cluster"]
@@ -98,7 +98,7 @@ def test_a_grown_node_stays_standalone_and_gets_its_replicas(binary, start_node,
     first = start_node(*flags)
     second = joined(binary, first, 2)
     wait_until(lambda: [one["state"] for one in status(binary, first).get("nodes", [])] == ["up", "up"], PATIENCE,
-               "the second node is up")
+               "the second node is up", 0.1)
     if replicas == 3:
         state = status(binary, first)
         assert voters(state) == [[1], [1]] and not state["plan"], f"nothing moves to the second node: {state}"

@@ -19,7 +19,7 @@ CASES = {
 }
 PROBES = {"read": ["GET", "key"], "write": ["SET", "key", "v"], "flush": ["FLUSHALL"]}
 
-pytestmark = pytest.mark.usefixtures("server")
+pytestmark = pytest.mark.usefixtures("server", "small_segments")
 
 
 def abilities(node):

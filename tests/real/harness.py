@@ -122,12 +122,12 @@ def wait_until(condition, seconds, what, interval=0.01):
         time.sleep(interval)
 
 
-def eventually(observe, is_right, subject, seconds=30):
+def eventually(observe, is_right, subject, seconds=30, interval=0.02):
     """Polls observe() until is_right() accepts its result. A failure shows the last result."""
     end = time.monotonic() + seconds
     while not is_right(seen := observe()):
         require(time.monotonic() < end, f"{subject} after {seconds} s: {seen!r:.300}")
-        time.sleep(0.02)
+        time.sleep(interval)
 
 
 def surroundings(changes):

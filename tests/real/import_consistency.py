@@ -15,7 +15,7 @@ from support.sample_data import YEAR_MS
 
 HOLD_MS = 6200 * YEAR_MS
 
-pytestmark = pytest.mark.usefixtures("server")
+pytestmark = pytest.mark.usefixtures("server", "small_segments")
 
 
 def is_loading(reply):

@@ -16,7 +16,7 @@ from support.redis_servers import (FLAGS, PATIENCE, Member, Redis, await_cluster
                                    move_slot, replica_of)
 from support.sample_data import YEAR_MS
 
-pytestmark = pytest.mark.usefixtures("server")
+pytestmark = pytest.mark.usefixtures("server", "small_segments")
 
 
 def followed(binary, *flags):

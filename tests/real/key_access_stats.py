@@ -9,6 +9,8 @@ from harness import Connection, wait_until
 
 HOUR = 3600
 
+pytestmark = pytest.mark.usefixtures("small_segments")
+
 
 @pytest.fixture(scope="module", params=[1, 3], ids="shards={}".format)
 def cluster(request, start_cluster):

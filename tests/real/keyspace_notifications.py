@@ -1,5 +1,7 @@
 """Tests keyspace notifications: against redis-server 7.0, and in a cluster whose leader is killed."""
 
+import pytest
+
 import harness
 from harness import Connection
 from support import generators
@@ -9,6 +11,8 @@ SETTING = "notify-keyspace-events"
 MARK = ["MSET", "mark", "1"]
 # With a time in the past, their event is `del` in Redis 7.0, and `expired` in Valkey.
 SETS_EXPIRY = {b"EXPIRE", b"PEXPIRE", b"EXPIREAT", b"PEXPIREAT", b"GETEX"}
+
+pytestmark = pytest.mark.usefixtures("small_segments")
 
 
 def subscribed(port):

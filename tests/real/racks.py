@@ -1,6 +1,10 @@
 """Founds a cluster of six nodes in three racks, and takes one rack away when `cluster status` allows it."""
+import pytest
+
 import harness
 from harness import Cluster, Connection, wait_until
+
+pytestmark = pytest.mark.usefixtures("small_segments")
 
 
 def test_a_rebalanced_cluster_survives_the_loss_of_a_rack(binary):

@@ -85,7 +85,7 @@ def start(binary, flags=(), directory=None, **options):
 
 
 def require_healthy(cluster, node, seconds=120):
-    eventually(lambda: tool(cluster, node, "status"), lambda done: done.returncode == 0, "the status", seconds)
+    eventually(lambda: tool(cluster, node, "status"), lambda done: done.returncode == 0, "the status", seconds, 0.2)
 
 
 def require_same_data(nodes):

@@ -66,7 +66,8 @@ def require_restored(cluster):
     assert tool(cluster, cluster.nodes[0], "init", "--wait", "50s").returncode == 0, "all replicas vote again"
     wait_until(lambda: harness.replicas_agree(cluster.nodes), SECONDS, "all replicas have the same data")
     for node in cluster.nodes:
-        wait_until(lambda: not any("group" in one for one in status(cluster, node)["sick"]), SECONDS, "the alarm ends")
+        wait_until(lambda: not any("group" in one for one in status(cluster, node)["sick"]), SECONDS,
+                   "the alarm ends", 0.1)
 
 
 def test_a_follower_is_set_aside_and_restored(binary, writable_memory):
@@ -96,11 +97,11 @@ def test_a_follower_is_set_aside_and_restored(binary, writable_memory):
     assert "set-aside" not in harness.require_intact(binary, odd.data), "verify knows the folder"
     odd.started()
     wait_until(lambda: f"remove set-aside/{folder.name}" in str(status(cluster, leader)["wrong"]), SECONDS,
-               "status names the folder, also after a restart")
+               "status names the folder, also after a restart", 0.1)
     print(tool(cluster, leader, "status").stdout, flush=True)
     shutil.rmtree(folder)
     wait_until(lambda: metric(odd.admin, "mneme_set_aside_bytes") == 0 and note not in str(status(cluster, leader)),
-               SECONDS, "removing the folder clears the note")
+               SECONDS, "removing the folder clears the note", 0.1)
 
 
 def pin_for_backup(cluster, node):
@@ -129,7 +130,7 @@ def test_a_leader_waits_for_a_majority_and_stays_out_after_a_crash(binary, writa
 
     backup = pin_for_backup(cluster, odd)
     wait_until(lambda: cluster.leader() is odd or tool(cluster, odd, "transfer", "2", "1").returncode == 0, SECONDS,
-               "the odd replica leads")
+               "the odd replica leads", 0.1)
     client, acknowledged = Connection(second.port), set()
     third.start()
 
@@ -187,7 +188,7 @@ def test_the_shard_map_is_restored(binary, writable_memory):
     wait_until(lambda: VALUE in map_of(odd) and harness.replicas_agree(cluster.nodes), SECONDS, "the map has the rack")
     change_memory(odd)
     assert CHANGED in map_of(odd), "the node has another shard map"
-    wait_until(lambda: tool(cluster, first, "copies", "2").returncode == 0, SECONDS, "the map changes")
+    wait_until(lambda: tool(cluster, first, "copies", "2").returncode == 0, SECONDS, "the map changes", 0.1)
     wait_until(lambda: f"the replica of the shard map {STOPPED}" in odd.whole_output(), SECONDS, "the replica stops")
     require_restored(cluster)
     wait_until(lambda: VALUE in map_of(odd) and VALUE in Path(odd.data, "map").read_bytes(), SECONDS,

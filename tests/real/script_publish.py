@@ -2,12 +2,16 @@
 and in a replay, and falls to 0 when the subscribers leave or their node dies.
 """
 
+import pytest
+
 import harness
 from harness import Connection, request, wait_until
 
 NAMED = "local n = redis.call(ARGV[1], ARGV[2], 'm') redis.call('rpush', 'numbers', n) return n"
 COMPUTED = "return redis.call('publish', 'user:' .. ARGV[1], 'm')"
 UNTIL_UNHEARD = "for i = 1, 50 do if redis.call('publish', 'news', i) == 0 then return i - 1 end end return 50"
+
+pytestmark = pytest.mark.usefixtures("small_segments")
 
 
 def subscriber(node, command, *names):

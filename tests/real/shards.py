@@ -50,18 +50,19 @@ def crash(cluster, operator):
         lambda: "n3 does not answer" in operator.run("status").stdout, 10, "status reports the dead node"
     )
     harness.wait_until(
-        lambda: all(s["leader"] not in (0, 3) for s in operator.status()["shards"]), 20, "other nodes lead all shards"
+        lambda: all(s["leader"] not in (0, 3) for s in operator.status()["shards"]), 20,
+        "other nodes lead all shards", 0.1
     )
     victim.start()
     victim.wait_ready(30)
-    harness.wait_until(lambda: operator.status()["wrong"] == [], 30, "status reports no problem after the restart")
+    harness.wait_until(lambda: operator.status()["wrong"] == [], 30, "status reports no problem after the restart", 0.1)
 
 
 def join(binary, directory, cluster, operator):
     node = Node(binary, directory, 4, join=f"127.0.0.1:{cluster.nodes[1].port}", flags=["--no-balance", "--rack", "r4"])
     node.started(30)
     harness.wait_until(
-        lambda: [n["state"] for n in operator.status()["nodes"]] == ["up"] * 4, 20, "the cluster has four nodes"
+        lambda: [n["state"] for n in operator.status()["nodes"]] == ["up"] * 4, 20, "the cluster has four nodes", 0.1
     )
     require(operator.status()["nodes"][3]["rack"] == "r4", "status shows the rack of the new node")
     require(operator.json("move", "4", "n1", "n4")["outcome"] == "done", "a replica moves to the new node")
@@ -93,7 +94,7 @@ def replace(cluster, operator, node):
     done = operator.json("remove", "n1")
     require(done["replicas"] > 10, f"the node held more than 10 replicas: {done}")
     # The leader of the shard map has confirmed the removal, but the operator's node may learn of it later.
-    harness.wait_until(lambda: operator.status()["nodes"][0]["state"] == "removed", 10, "the node is removed")
+    harness.wait_until(lambda: operator.status()["nodes"][0]["state"] == "removed", 10, "the node is removed", 0.1)
     status = operator.status()
     require(all({2, 3, 4} == {r["node"] for r in s["replicas"]} for s in status["shards"]),
             "the other nodes hold every shard")

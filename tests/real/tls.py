@@ -20,6 +20,8 @@ from support.certificates import Authority, openssl
 
 EXPIRED = ("-startdate", "20200101000000Z", "-enddate", "20200201000000Z")
 
+pytestmark = pytest.mark.usefixtures("small_segments")
+
 
 def secure(port, authority, own=None, version=ssl.TLSVersion.TLSv1_3):
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)

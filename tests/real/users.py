@@ -29,6 +29,8 @@ DIALOGUE = """acl setuser u reset x; acl setuser u +x; acl setuser u +@x; acl se
     eval "redis.call('sort', 'a', 'by', '*')" 0;
     eval "return {redis.acl_check_cmd('get', 'a'), redis.acl_check_cmd('get', 'b')}" 0; acl deluser u"""
 
+pytestmark = pytest.mark.usefixtures("small_segments")
+
 
 def commands_in(text):
     return [shlex.split(command) for command in text.split(";")]
