@@ -6,6 +6,7 @@
 #include <regex>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "tests/test.h"
 
@@ -37,18 +38,40 @@ CoreSources read_core() {
   return sources;
 }
 
-// The first place that tests for a command's name; empty if there is none.
+// A regular expression, and the texts with which its matches can begin. std::regex needs seconds to try every position
+// of core, so it runs only where one of these texts stands.
+struct Pattern {
+  std::vector<std::string> starts;
+  std::regex regex;
+
+  std::vector<std::smatch> matches_in(const std::string& code) const {
+    std::vector<std::smatch> matches;
+    for (const std::string& start : starts)
+      for (size_t at = code.find(start); at != code.npos; at = code.find(start, at + 1)) {
+        const auto from = code.begin() + static_cast<std::ptrdiff_t>(at);
+        if (std::smatch found;
+            std::regex_search(from, code.end(), found, regex, std::regex_constants::match_continuous))
+          matches.push_back(found);
+      }
+    return matches;
+  }
+};
+
+// The first place found that tests for a command's name; empty if there is none.
 std::string first_name_test(const std::string& code, const Names& commands) {
-  static const std::regex kOfRow(
-      R"re((spec|row|command)_?(\.|->)name( *[=!]= *|\.(starts_with|ends_with|contains|find)\()"[^"]*")re");
-  static const std::regex kOfWord(
-      R"re((?:(?:name|command|args\[0\]) *[=!]=|ignoring_case\((?:[\w.>-]*name|command|args\[0\]),) *"([^"]*)")re");
-  static const std::regex kList(R"re("(?=([a-z_.|-]+)", *"([a-z_.|-]+)", *"([a-z_.|-]+)"))re");
-  if (std::smatch found; std::regex_search(code, found, kOfRow)) return found.str();
+  static const Pattern kOfRow{
+      {"spec", "row", "command"},
+      std::regex(R"re((spec|row|command)_?(\.|->)name( *[=!]= *|\.(starts_with|ends_with|contains|find)\()"[^"]*")re")};
+  static const Pattern kOfWord{
+      {"name", "command", "args[0]", "ignoring_case("},
+      std::regex(
+          R"re((?:(?:name|command|args\[0\]) *[=!]=|ignoring_case\((?:[\w.>-]*name|command|args\[0\]),) *"([^"]*)")re")};
+  static const Pattern kList{{"\""}, std::regex(R"re("(?=([a-z_.|-]+)", *"([a-z_.|-]+)", *"([a-z_.|-]+)"))re")};
+  if (const auto matches = kOfRow.matches_in(code); !matches.empty()) return matches.front().str();
   const auto is_command = [&](const std::ssub_match& word) { return commands.contains(word.str()); };
-  for (const std::regex* pattern : {&kOfWord, &kList})
-    for (std::sregex_iterator found(code.begin(), code.end(), *pattern), end; found != end; ++found)
-      if (std::all_of(found->begin() + 1, found->end(), is_command)) return found->str(1);
+  for (const Pattern* pattern : {&kOfWord, &kList})
+    for (const std::smatch& found : pattern->matches_in(code))
+      if (std::all_of(found.begin() + 1, found.end(), is_command)) return found.str(1);
   return {};
 }
 

@@ -7,6 +7,7 @@
 #include <set>
 #include <sstream>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "tests/test.h"
@@ -30,6 +31,19 @@ std::string text_of(const fs::path& path) {
   return text.str();
 }
 
+// The lines of `text` that contain `part`. std::regex needs seconds to scan all sources, so it gets only such lines.
+std::string lines_with(std::string_view text, std::string_view part) {
+  std::string lines;
+  for (size_t at = text.find(part); at != text.npos; at = text.find(part, at)) {
+    const size_t previous_end = text.rfind('\n', at);
+    const size_t begin = previous_end == text.npos ? 0 : previous_end + 1;
+    at = std::min(text.find('\n', at), text.size());
+    lines += text.substr(begin, at - begin);
+    lines += '\n';
+  }
+  return lines;
+}
+
 // "core/raft/log.h" -> "core/raft"; "sim/store/plan/plan.h" -> "sim/store"; "cmd/main.cc" -> "cmd".
 std::string folder_of(const std::string& path) {
   return path.substr(0, std::min(path.rfind('/'), path.find('/', path.find('/') + 1)));
@@ -46,7 +60,7 @@ void check_layers(const std::string& top, const std::vector<std::string>& layers
     INFO(path.string());
     const auto own = layer_of(fs::relative(path, fs::path(MNEME_SOURCE_DIR) / top).string());
     REQUIRE(own != layers.end());
-    const std::string text = text_of(path);
+    const std::string text = lines_with(text_of(path), "#include \"");
     for (std::sregex_iterator found(text.begin(), text.end(), include), end; found != end; ++found) {
       INFO(found->str());
       CHECK((layer_of(found->str(1)) <= own || found->str(1).starts_with("old/")));
@@ -55,6 +69,11 @@ void check_layers(const std::string& top, const std::vector<std::string>& layers
 }
 
 }  // namespace
+
+TEST_CASE("lines_with returns each matching line once, also the first and the last", "[tidy]") {
+  CHECK(lines_with("a x\nb\nx x\n\nc x", "x") == "a x\nx x\nc x\n");
+  CHECK(lines_with("a\nb\n", "x").empty());
+}
 
 TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
   const std::map<std::string, std::set<std::string>> allowed = {
@@ -132,7 +151,7 @@ TEST_CASE("every folder includes only what the architecture allows", "[tidy]") {
       const std::string name = fs::relative(path, MNEME_SOURCE_DIR).string();
       const std::string folder = folder_of(name);
       REQUIRE(allowed.contains(folder));
-      const std::string text = text_of(path);
+      const std::string text = lines_with(text_of(path), "#include \"");
       for (std::sregex_iterator found(text.begin(), text.end(), include), end; found != end; ++found) {
         const std::string included = (*found)[1];
         INFO(name << " includes " << included);
@@ -176,7 +195,7 @@ TEST_CASE("only Rules knows what a cluster version changes", "[tidy]") {
   for (const char* top : {"core", "cmd/store"})
     for (const fs::path& path : sources(top)) {
       INFO(path.string() << " needs a field in core/store/rules.h");
-      CHECK_FALSE(std::regex_search(text_of(path), comparison));
+      CHECK_FALSE(std::regex_search(lines_with(text_of(path), "version"), comparison));
     }
 }
 
@@ -192,14 +211,17 @@ TEST_CASE("no folder is a heap of files", "[tidy]") {
 }
 
 TEST_CASE("core and sim use no system clock, random device, thread or environment variable", "[tidy]") {
-  const std::regex forbidden(
-      R"(std::thread|std::mutex|steady_clock::now|system_clock::now|\brandom_device|std::mt19937|\brand\(|getenv|_distribution<|\bis_simulated|this_thread)");
+  const std::vector<std::string> forbidden = {"std::thread",  "std::mutex", "steady_clock::now", "system_clock::now",
+                                              "std::mt19937", "getenv",     "_distribution<",    "this_thread"};
+  const std::regex forbidden_word(R"(\b(random_device|rand\(|is_simulated))");
   for (const char* top : {"core", "sim"})
     for (const fs::path& path : sources(top)) {
-      std::smatch found;
       const std::string text = text_of(path);
-      INFO(path.string() << ": " << (std::regex_search(text, found, forbidden) ? found.str() : ""));
-      CHECK_FALSE(std::regex_search(text, forbidden));
+      INFO(path.string());
+      for (const std::string& name : forbidden) CHECK(lines_with(text, name) == "");
+      const std::string lines = lines_with(text, "rand") + lines_with(text, "is_simulated");
+      INFO(lines);
+      CHECK_FALSE(std::regex_search(lines, forbidden_word));
     }
 }
 
@@ -252,7 +274,10 @@ TEST_CASE("identifiers use the words of the field", "[tidy]") {
   const std::regex comment("//[^\n]*"), text("\"(\\\\.|[^\"\\\\\n])*\""), word("[A-Za-z_][A-Za-z0-9_]*");
   for (const char* top : {"core", "net", "disk", "sim", "cmd"})
     for (const fs::path& path : sources(top)) {
-      const std::string code = std::regex_replace(std::regex_replace(text_of(path), text, ""), comment, "");
+      const std::string source = text_of(path);
+      std::string lines;
+      for (const auto& [name, term] : replaced) lines += lines_with(source, name);
+      const std::string code = std::regex_replace(std::regex_replace(lines, text, ""), comment, "");
       for (std::sregex_iterator found(code.begin(), code.end(), word), end; found != end; ++found) {
         std::string name = found->str();
         while (name.ends_with('_')) name.pop_back();
