@@ -37,8 +37,11 @@ include(joined.cmake)
 set(CMAKE_UNITY_BUILD OFF)
 
 # Adds unit_FOLDER and links it with LIBRARIES. Does nothing if one of the libraries does not exist.
+# FULL: also adds the nightly test full_unit_FOLDER, which runs the full form (unit/forms.h).
+# FIRST: libraries to link before the tests. The linker keeps the first copy of an inline function, and the tests' copy
+# is not optimised.
 function(mneme_unit_test folder)
-  cmake_parse_arguments(arg "LOOPS" "" "LIBRARIES" ${ARGN})
+  cmake_parse_arguments(arg "LOOPS;FULL" "" "LIBRARIES;FIRST" ${ARGN})
   file(GLOB sources CONFIGURE_DEPENDS unit/${folder}/*.cc)
   foreach(library ${arg_LIBRARIES})
     if(NOT TARGET ${library})
@@ -53,7 +56,15 @@ function(mneme_unit_test folder)
   target_link_libraries(unit_${folder} PRIVATE test_main ${arg_LIBRARIES})
   target_compile_definitions(unit_${folder} PRIVATE MNEME_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
   mneme_test_code(unit_${folder} ${arg_LOOPS})
+  foreach(library ${arg_FIRST})
+    target_link_options(unit_${folder} PRIVATE LINKER:--whole-archive,$<TARGET_FILE:${library}>,--no-whole-archive)
+  endforeach()
   add_test(NAME unit_${folder} COMMAND unit_${folder})
+  if(arg_FULL)
+    add_test(NAME full_unit_${folder} COMMAND unit_${folder})
+    set_tests_properties(full_unit_${folder} PROPERTIES ENVIRONMENT MNEME_TEST_FULL=1)
+    mneme_nightly(seeds full_unit_${folder})
+  endif()
 endfunction()
 
 mneme_unit_test(base LIBRARIES mneme_base)
@@ -62,20 +73,21 @@ mneme_unit_test(input LIBRARIES mneme_input)
 mneme_unit_test(tidy LOOPS LIBRARIES mneme_base)
 mneme_unit_test(fiber LIBRARIES mneme_fiber)
 mneme_unit_test(message LIBRARIES mneme_message mneme_run)
-mneme_unit_test(raft LOOPS LIBRARIES mneme_raft)
+mneme_unit_test(raft LOOPS FULL LIBRARIES mneme_raft)
 mneme_unit_test(storage LIBRARIES mneme_storage)
-mneme_unit_test(kv LIBRARIES mneme_kv mneme_protocol)
+mneme_unit_test(kv FULL LIBRARIES mneme_kv mneme_protocol FIRST mneme_kv)
 mneme_unit_test(search LIBRARIES mneme_search mneme_sim)
 mneme_unit_test(protocol LIBRARIES mneme_protocol)
 mneme_unit_test(script LIBRARIES mneme_script)
-mneme_unit_test(shard LIBRARIES mneme_shard)
-mneme_unit_test(check LOOPS LIBRARIES mneme_check)
+mneme_unit_test(shard FULL LIBRARIES mneme_shard FIRST mneme_shard)
+mneme_unit_test(check LOOPS FULL LIBRARIES mneme_check)
 mneme_unit_test(models LOOPS LIBRARIES mneme_run)
 mneme_unit_test(wal LOOPS LIBRARIES mneme_wal)
 mneme_unit_test(replica LIBRARIES mneme_replica mneme_sim)
-mneme_unit_test(node LIBRARIES mneme_faults mneme_http mneme_node mneme_sim)
+mneme_unit_test(node FULL LIBRARIES mneme_faults mneme_http mneme_node mneme_sim
+                FIRST mneme_kv mneme_sim mneme_service mneme_node)
 mneme_unit_test(recover LIBRARIES mneme_node mneme_sim)
-mneme_unit_test(client LIBRARIES mneme_client mneme_node mneme_sim)
+mneme_unit_test(client FULL LIBRARIES mneme_client mneme_node mneme_sim)
 mneme_unit_test(backup LIBRARIES mneme_backup)
 mneme_unit_test(world LOOPS LIBRARIES mneme_sim)
 mneme_unit_test(run LIBRARIES mneme_run)
@@ -85,8 +97,9 @@ mneme_unit_test(store LIBRARIES mneme_scenarios)
 mneme_unit_test(contract LIBRARIES mneme_net mneme_disk mneme_sim)
 target_link_options(unit_contract PRIVATE -Wl,--wrap=io_uring_submit)
 # Simulated disks allocate and free whole log segments. By default, malloc maps each anew, at a fault for every page.
-set_tests_properties(unit_client unit_node unit_store PROPERTIES
-                     ENVIRONMENT GLIBC_TUNABLES=glibc.malloc.mmap_max=0:glibc.malloc.trim_threshold=1073741824)
+set_property(TEST unit_client full_unit_client unit_node full_unit_node unit_store APPEND PROPERTY
+             ENVIRONMENT GLIBC_TUNABLES=glibc.malloc.mmap_max=0:glibc.malloc.trim_threshold=1073741824)
+set_property(TEST unit_store APPEND PROPERTY ENVIRONMENT MNEME_TEST_FULL=1)  # runs only nightly
 
 # Each script of sim/store/scripts is a test, such as "commands/lists: pops".
 add_executable(play_script sim/play_script.cc)

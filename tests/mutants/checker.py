@@ -22,7 +22,7 @@ PATCHES = Path(__file__).resolve().parent / ("client" if CLIENT else "checker")
 FOLDER = Path("core/client" if CLIENT else "sim/check")
 TESTS = "unit_client" if CLIENT else "unit_check"
 LEFT_OUT = ["~[nodes]"] if CLIENT else []  # slow tests, which no mutant needs
-ROUNDS = 20_000  # seeds of the comparison with brute force: a sixth of the default
+ROUNDS = 20_000  # seeds of the comparison with brute force: a sixth of the full form
 
 
 def say(text):
@@ -88,7 +88,7 @@ def examine(patch, build, compile_line, link_line, intact, scratch):
     for source in concerned(tree, changed):
         objects[source] = compiled(compile_line, source, tree, build)
     program = linked(link_line, objects.values(), tree, build)
-    environment = dict(os.environ, MNEME_FUZZ_ROUNDS=str(ROUNDS))
+    environment = dict(os.environ, MNEME_TEST_FULL="1", MNEME_FUZZ_ROUNDS=str(ROUNDS))
     try:
         run = subprocess.run([str(program), "--abort", *LEFT_OUT], env=environment, capture_output=True, text=True, timeout=120)
         noticed = run.returncode != 0

@@ -5,6 +5,7 @@
 #include "sim/check/brute_force.h"
 #include "tests/test.h"
 #include "tests/unit/check/support.h"
+#include "tests/unit/forms.h"
 
 using namespace mneme;
 using namespace mneme::check;
@@ -100,7 +101,7 @@ uint64_t wished(const char* name, uint64_t otherwise) {
 
 TEST_CASE("every checking method agrees with brute force on random histories", "[check][fuzz]") {
   Tally tally;
-  uint64_t total = wished("MNEME_FUZZ_ROUNDS", 120'000);
+  uint64_t total = wished("MNEME_FUZZ_ROUNDS", quick_or_full(10'000, 120'000));
   uint64_t begin = wished("MNEME_FUZZ_FIRST", 0);
   for (uint64_t seed = begin; seed < begin + total; ++seed) {
     Dice dice(seed);
@@ -133,7 +134,7 @@ TEST_CASE("all checking methods agree on longer random histories, and correct hi
       {.by_revision = false, .linear_path = false, .explain = false, .method = Method::kFrontier, .refutations = false},
   };
   std::array<uint64_t, 3> answers{};
-  uint64_t total = wished("MNEME_FUZZ_ROUNDS", 6000) / 2;
+  uint64_t total = wished("MNEME_FUZZ_ROUNDS", quick_or_full(600, 6000)) / 2;
   uint64_t begin = wished("MNEME_FUZZ_FIRST", 0);
   for (uint64_t seed = begin; seed < begin + total; ++seed) {
     Dice dice(seed + 1'000'000);

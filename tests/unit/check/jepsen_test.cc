@@ -12,6 +12,7 @@
 #include "sim/check/formats.h"
 #include "tests/test.h"
 #include "tests/unit/check/support.h"
+#include "tests/unit/forms.h"
 
 using namespace mneme;
 using namespace mneme::check;
@@ -142,7 +143,7 @@ TEST_CASE("the logs of old and new versions of Jepsen get their verdicts", "[che
 }
 
 TEST_CASE("every syntax of a random history gives the same operations and verdict", "[check][jepsen][fuzz]") {
-  for (uint64_t seed = 0; seed < 2700; ++seed) {
+  for (uint64_t seed = 0; seed < quick_or_full(450, 2700); ++seed) {
     Dice dice(seed);
     const bool keyed = dice.one_in(3);
     const History history = random_register_history(dice, keyed ? 3 : 1);
@@ -160,7 +161,7 @@ TEST_CASE("every syntax of a random history gives the same operations and verdic
 }
 
 TEST_CASE("a damaged history gives a verdict or one line of text", "[check][jepsen][fuzz]") {
-  for (uint64_t seed = 0; seed < 9000; ++seed) {
+  for (uint64_t seed = 0; seed < quick_or_full(1500, 9000); ++seed) {
     Dice dice(seed);
     const auto style = static_cast<Style>(seed % static_cast<int>(Style::kCount));
     std::string text = as_jepsen(random_register_history(dice, 1), style, dice.one_in(3), dice);

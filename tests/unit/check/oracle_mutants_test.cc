@@ -132,9 +132,10 @@ TEST_CASE("the comparison with brute force detects every mutant of the checker o
   constexpr uint64_t kHistories = 2000;
   for (const Way& way : ways) {
     for (const Mutant& mutant : kMutants) {
+      const bool sound = mutant.mistake == std::string_view("none");
       uint64_t wrongly_good = 0;
       uint64_t wrongly_bad = 0;
-      for (uint64_t seed = 0; seed < kHistories; ++seed) {
+      for (uint64_t seed = 0; seed < kHistories && wrongly_good + wrongly_bad == 0; ++seed) {
         Dice dice(seed);
         Recipe recipe = random_recipe(dice);
         recipe.unique |= way.unique;
@@ -149,7 +150,6 @@ TEST_CASE("the comparison with brute force detects every mutant of the checker o
       }
       INFO(way.name << ", a checker that " << mutant.mistake << ": wrongly good " << wrongly_good << ", wrongly bad "
                     << wrongly_bad);
-      const bool sound = mutant.mistake == std::string_view("none");
       CHECK((wrongly_good + wrongly_bad > 0) != sound);
     }
   }

@@ -7,6 +7,7 @@
 #include "sim/check/report.h"
 #include "tests/test.h"
 #include "tests/unit/check/support.h"
+#include "tests/unit/forms.h"
 
 using namespace mneme;
 using namespace mneme::check;
@@ -189,7 +190,7 @@ TEST_CASE("brute force confirms every refutation and its operations, and every r
 }
 
 TEST_CASE("no long history that is linearizable by construction is refuted", "[check][fuzz][refute]") {
-  for (uint64_t seed = 0; seed < 5000; ++seed) {
+  for (uint64_t seed = 0; seed < quick_or_full(1000, 5000); ++seed) {
     Dice dice(seed + 6'000'000);
     Recipe recipe = random_recipe(dice);
     recipe.unique |= dice.one_in(4);

@@ -11,6 +11,7 @@
 
 #include "tests/test.h"
 #include "tests/unit/client/servers.h"
+#include "tests/unit/node/cluster.h"
 
 using namespace mneme;
 using namespace mneme::client;
@@ -38,6 +39,7 @@ struct Story {
 node::Config config_of(uint32_t id, uint32_t nodes) {
   node::Config config{.id = NodeId(id), .listen = {fmt::format("n{}", id), 6399}};
   config.request_timeout = 1s;
+  config.segment_bytes = node::test_segment_bytes();
   config.secrets = {"secret"};
   for (uint32_t n = 1; n <= nodes && nodes > 1; ++n)
     config.cluster.push_back({NodeId(n), {fmt::format("n{}", n), 6399}});

@@ -1,5 +1,6 @@
 // Tests that the client library, with its default options, is served again soon after the network has failed it.
 #include "core/client/client.h"
+#include "tests/unit/forms.h"
 #include "tests/unit/node/cluster.h"
 
 using namespace mneme;
@@ -44,7 +45,7 @@ TEST_CASE("the client replaces connections that silently drop all packets, befor
 }
 
 TEST_CASE("the client is served within three seconds after an outage of any length", "[client]") {
-  for (Duration outage = 500ms; outage < 65s; outage += 1700ms) {
+  for (Duration outage = 500ms; outage < 65s; outage += static_cast<int>(quick_or_full(4, 1)) * 1700ms) {
     CAPTURE(outage / 1ms);
     const Duration taken = recovery_after([&](node::Cluster& cluster) {
       cluster.in_world([&] {

@@ -2,6 +2,7 @@
 #include "core/kv/table/cache.h"
 
 #include "tests/test.h"
+#include "tests/unit/forms.h"
 #include "tests/unit/kv/stream.h"
 
 using namespace mneme;
@@ -98,7 +99,7 @@ void load_during(Driver& d, const std::string& key, Need need, const std::functi
 }  // namespace
 
 TEST_CASE("replicas with different caches, bounds and flush times give equal replies and digests") {
-  for (uint64_t seed = 1; seed <= 16; ++seed) {
+  for (uint64_t seed = 1; seed <= quick_or_full(4, 16); ++seed) {
     INFO("seed " << seed);
     TwoReplicas replicas(seed);
     for (int entry = 1; entry <= 900; ++entry) {

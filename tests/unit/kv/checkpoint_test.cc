@@ -6,6 +6,7 @@
 #include <iterator>
 
 #include "tests/test.h"
+#include "tests/unit/forms.h"
 #include "tests/unit/kv/old_checkpoint.h"
 #include "tests/unit/kv/stream.h"
 
@@ -47,7 +48,7 @@ TEST_CASE("loading a checkpoint restores log position, digest, keys and sessions
 }
 
 TEST_CASE("a replica restored from a checkpoint that was written under load agrees with one that applied every entry") {
-  for (uint64_t seed = 1; seed <= 25; ++seed) {
+  for (uint64_t seed = 1; seed <= quick_or_full(6, 25); ++seed) {
     INFO("seed " << seed);
     SplitMix random(seed * 77);
     Stream stream(seed);

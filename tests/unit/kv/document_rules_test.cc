@@ -2,6 +2,7 @@
 #include "core/kv/commands/dump/document_format.h"
 #include "core/kv/commands/indexes/schema.h"
 #include "tests/test.h"
+#include "tests/unit/forms.h"
 #include "tests/unit/kv/heap.h"
 #include "tests/unit/kv/host.h"
 
@@ -180,9 +181,9 @@ TEST_CASE("a path holds no more than it says, and than its length is charged", "
 TEST_CASE("JSON.GET holds one of its paths at a time, also in an older entry", "[documents][budget]") {
   const uint32_t version = GENERATE(kBefore, kClusterVersion);
   Words script{"EVAL", "redis.call('JSON.SET', 'k', '$', '1') return #redis.call('JSON.GET', 'k', unpack(ARGV))", "0"};
-  // All paths together would have 650 MiB, or 65 MiB.
+  // All paths together would have 650 MiB (260 MiB in the quick form), or 65 MiB.
   const bool is_deep = GENERATE(true, false);
-  const size_t count = is_deep ? 150 : 20;
+  const size_t count = is_deep ? quick_or_full(60, 150) : 20;
   const std::string steps = is_deep ? times(32'000, ".a") : "[" + times(31'998, "0,") + "10]";
   for (size_t path = 0; path < count; ++path) script.push_back(fmt::format("$.{:03}{}", path, steps));
   Host host;

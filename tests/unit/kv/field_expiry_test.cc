@@ -2,6 +2,7 @@
 #include "core/kv/commands/dump/payload.h"
 #include "core/protocol/reply_reader.h"
 #include "tests/test.h"
+#include "tests/unit/forms.h"
 #include "tests/unit/kv/payloads.h"
 #include "tests/unit/kv/support.h"
 
@@ -150,7 +151,7 @@ TEST_CASE("a replica with its pages in files removes the same fields in each ent
   small.tree_node_items = 16;
   Driver warm{small};
   cold.cluster_version = warm.cluster_version = kVersionWithPages;
-  SplitMix random{GENERATE(1U, 2U, 3U)};
+  SplitMix random{GENERATE(range(uint64_t{1}, 1 + quick_or_full(1, 3)))};
   for (int step = 0; step < 1500; ++step) {
     const std::string key = fmt::format("h{}", random.below(3));
     const auto field = [&] { return fmt::format("f{}", random.below(60)); };

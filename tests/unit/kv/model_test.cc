@@ -2,6 +2,7 @@
 #include <optional>
 
 #include "tests/test.h"
+#include "tests/unit/forms.h"
 #include "tests/unit/kv/support.h"
 
 using namespace mneme;
@@ -103,7 +104,7 @@ class Model {
 }  // namespace
 
 TEST_CASE("random commands get the model's replies, both through the log and as reads") {
-  for (uint64_t seed = 1; seed <= 20; ++seed) {
+  for (uint64_t seed = 1; seed <= quick_or_full(3, 20); ++seed) {
     SplitMix random(seed);
     Driver d;
     Model model;

@@ -2,6 +2,7 @@
 #include "core/kv/pages/bit_kernels.h"
 #include "core/kv/stored/page_format.h"
 #include "tests/test.h"
+#include "tests/unit/forms.h"
 #include "tests/unit/kv/host.h"
 
 using namespace mneme;
@@ -114,7 +115,7 @@ Tuning with_small_forms(Tuning tuning) {
 }  // namespace
 
 TEST_CASE("replicas with other pages and caches agree with each other, and with the flat layout", "[kv][pages]") {
-  for (uint64_t seed = 1; seed <= 8; ++seed) {
+  for (uint64_t seed = 1; seed <= quick_or_full(4, 8); ++seed) {
     CAPTURE(seed);
     SplitMix random{seed};
     Tuning tiny = with_small_forms(tiny_tuning());

@@ -3,6 +3,7 @@
 // Each shard has two replicas, which must agree. Clients use sessions that no shard has opened, retry commands, send
 // commands to the wrong shard or with an epoch from before a split, and retry after their session was closed.
 #include "tests/test.h"
+#include "tests/unit/forms.h"
 #include "tests/unit/kv/support.h"
 
 using namespace mneme;
@@ -271,7 +272,7 @@ class World {
 TEST_CASE("shards that are split repeatedly reply like an unsplit store, and execute nothing twice") {
   size_t expired = 0;
   size_t came_back = 0;
-  for (uint64_t seed = 1; seed <= 15; ++seed) {
+  for (uint64_t seed = 1; seed <= quick_or_full(4, 15); ++seed) {
     INFO("seed " << seed);
     World world(seed);
     for (int i = 0; i < 3000; ++i) world.step();

@@ -22,11 +22,15 @@
 #include "sim/world/network.h"
 #include "sim/world/world.h"
 #include "tests/test.h"
+#include "tests/unit/forms.h"
 
 namespace mneme::node {
 
 using Json = nlohmann::json;
 using protocol::Reply;
+
+// A node fills each new log segment with zeros, which at the default size takes most of a short test's time.
+inline size_t test_segment_bytes() { return quick_or_full(4 * limits::kMiB, limits::kSegmentBytes); }
 
 // A client's connection to a node.
 class ClientConnection {
@@ -114,6 +118,7 @@ class Cluster {
       config.shards = 4;
       config.secrets = {"secret"};
       config.balance = false;
+      config.segment_bytes = test_segment_bytes();
       adjust(config);
       configs_.push_back(std::move(config));
     }

@@ -1,4 +1,5 @@
 // Tests that other clients of a shard are served while one client sends a pipeline of costly commands.
+#include "tests/unit/forms.h"
 #include "tests/unit/node/cluster.h"
 
 using namespace mneme;
@@ -47,11 +48,12 @@ TEST_CASE("a worker waits for one costly unit, also if the costly client's node 
     REQUIRE(worker.ask(costly)->integer == 10000);
     const Duration one_unit = cluster.now() - begun;
     REQUIRE(one_unit > 400ms);
+    const auto units = static_cast<int>(quick_or_full(4, 8));  // more than the worker's three round trips
     std::string pipeline;
-    for (int i = 0; i < 8; ++i) protocol::put_command(pipeline, costly);
+    for (int i = 0; i < units; ++i) protocol::put_command(pipeline, costly);
     REQUIRE(greedy.send_bytes(pipeline));
     Duration longest{};
-    for (const Instant end = cluster.now() + 8 * one_unit; (begun = cluster.now()) < end;) {
+    for (const Instant end = cluster.now() + units * one_unit; (begun = cluster.now()) < end;) {
       REQUIRE(worker.ask({"LPUSH", "waiting", "job"})->integer == 1);
       REQUIRE(worker.ask({"BLMOVE", "waiting", "taken", "RIGHT", "LEFT", "0"})->text == "job");
       REQUIRE(worker.ask({"LREM", "taken", "1", "job"})->integer == 1);
@@ -59,7 +61,7 @@ TEST_CASE("a worker waits for one costly unit, also if the costly client's node 
     }
     CHECK(longest > one_unit / 2);
     CHECK(longest < one_unit * 3 / 2);
-    for (int i = 0; i < 8; ++i) CHECK(greedy.reply()->integer == 10000);
+    for (int i = 0; i < units; ++i) CHECK(greedy.reply()->integer == 10000);
   });
 }
 

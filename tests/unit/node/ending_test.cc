@@ -7,6 +7,7 @@
 #include "sim/world/network.h"
 #include "sim/world/world.h"
 #include "tests/test.h"
+#include "tests/unit/forms.h"
 
 using namespace mneme;
 using namespace mneme::node;
@@ -86,7 +87,7 @@ Ended end_leader(uint64_t seed, int reachable) {
 }  // namespace
 
 TEST_CASE("a leader that is asked to end transfers its leadership at once", "[node]") {
-  for (uint64_t seed = 1; seed <= 20; ++seed) {
+  for (uint64_t seed = 1; seed <= quick_or_full(4, 20); ++seed) {
     INFO("seed " << seed);
     const Ended ended = end_leader(seed, 2);
     CHECK(ended.well);

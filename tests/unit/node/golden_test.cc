@@ -4,6 +4,7 @@
 // After the introduction of a format, MNEME_UPDATE_GOLDEN=1 unit_node "[golden]" writes its directory. An existing
 // directory never changes, because it represents the directories that users have. That of format 1 is from before
 // the first release.
+#include <bit>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
@@ -13,6 +14,7 @@
 #include "core/cluster/identity.h"
 #include "core/kv/stored/manifest.h"
 #include "core/node/data_format.h"
+#include "tests/unit/forms.h"
 #include "tests/unit/node/cluster.h"
 #include "tests/unit/node/files.h"
 
@@ -201,6 +203,7 @@ TEST_CASE("whichever files are missing, a node has all its data or names one of 
   const Files golden = read_golden(kFirstFormatWithManifests);
   const uint64_t all = (uint64_t{1} << golden.size()) - 1;
   for (uint64_t set = 0; set < all; ++set) {
+    if (std::cmp_greater(std::popcount(set), quick_or_full(2, golden.size()))) continue;  // too many missing files
     Files files;
     std::vector<std::string> missing;
     uint64_t bit = 1;

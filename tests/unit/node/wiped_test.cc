@@ -7,6 +7,7 @@
 #include "sim/world/network.h"
 #include "sim/world/world.h"
 #include "tests/test.h"
+#include "tests/unit/forms.h"
 
 using namespace mneme;
 using namespace mneme::node;
@@ -25,7 +26,7 @@ Config config_of(uint32_t node) {
 }  // namespace
 
 TEST_CASE("a wiped node is refused, whichever node connects first", "[node]") {
-  for (uint64_t seed = 1; seed <= 60; ++seed) {
+  for (uint64_t seed = 1; seed <= 60; seed += quick_or_full(7, 1)) {
     INFO("seed " << seed);
     sim::World world(seed, {}, nullptr);
     std::optional<ErrorCode> error_of_n3;  // with which n3 has ended; kInvalid: without an error

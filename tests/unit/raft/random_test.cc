@@ -4,6 +4,7 @@
 
 #include "core/store/probes.h"
 #include "tests/test.h"
+#include "tests/unit/forms.h"
 #include "tests/unit/raft/random_world.h"
 
 using namespace mneme;
@@ -16,11 +17,16 @@ uint64_t from_environment(const char* name, uint64_t otherwise) {
   return value ? std::strtoull(value, nullptr, 10) : otherwise;
 }
 
-// MNEME_RAFT_SEED=N runs only seed N. MNEME_RAFT_SEEDS=N runs the seeds from 1 to N.
+constexpr uint64_t kMinSeedsForProbes = 51;
+constexpr uint64_t kQuickSeeds = 60;
+static_assert(kQuickSeeds >= kMinSeedsForProbes);
+
+// `seeds` is for the full form. MNEME_RAFT_SEED=N runs only seed N. MNEME_RAFT_SEEDS=N runs the seeds from 1 to N.
 void run_seeds(WorldOptions options, uint64_t seeds) {
   TestProbes probes;
   uint64_t first = from_environment("MNEME_RAFT_SEED", 1);
-  uint64_t last = std::getenv("MNEME_RAFT_SEED") ? first : from_environment("MNEME_RAFT_SEEDS", seeds);
+  uint64_t last =
+      std::getenv("MNEME_RAFT_SEED") ? first : from_environment("MNEME_RAFT_SEEDS", quick_or_full(kQuickSeeds, seeds));
   uint64_t steps = 0;
   uint64_t committed = 0;
   for (uint64_t seed = first; seed <= last; ++seed) {
@@ -37,7 +43,7 @@ void run_seeds(WorldOptions options, uint64_t seeds) {
       if (probes.counts[i]) fmt::print("  {:8} {}\n", probes.counts[i], kProbeNames[i]);
   }
   // The faults must be severe enough to reach these probes; otherwise the test proves little.
-  if (last < first + 50) return;
+  if (last + 1 < first + kMinSeedsForProbes) return;
   for (Probe probe : {Probe::election_won, Probe::election_lost, Probe::pre_vote_refused, Probe::append_rejected,
                       Probe::uncommitted_overwritten, Probe::old_term_entry_not_counted, Probe::read_index_confirmed,
                       Probe::read_index_retried, Probe::read_deferred_no_commit_in_term, Probe::snapshot_sent,

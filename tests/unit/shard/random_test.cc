@@ -8,6 +8,7 @@
 #include <cstdlib>
 #include <set>
 
+#include "tests/unit/forms.h"
 #include "tests/unit/shard/groups.h"
 #include "tests/unit/shard/support.h"
 
@@ -280,7 +281,7 @@ class Turmoil {
 
 TEST_CASE("the map's invariants hold under random commands that arrive late, repeatedly or never", "[shard]") {
   const char* more = std::getenv("MNEME_SHARD_SEEDS");
-  const uint64_t seeds = more ? std::strtoull(more, nullptr, 10) : 60;
+  const uint64_t seeds = more ? std::strtoull(more, nullptr, 10) : quick_or_full(15, 60);
   size_t accepted = 0;
   size_t refused = 0;
   size_t ended = 0;

@@ -3,6 +3,7 @@
 #include <bitset>
 
 #include "tests/test.h"
+#include "tests/unit/forms.h"
 #include "tests/unit/shard/random.h"
 
 using namespace mneme;
@@ -138,7 +139,7 @@ TEST_CASE("a set of slots has exactly one encoding, and all other bytes are refu
   CHECK_FALSE(decoded(bytes({1, 3})));
   CHECK_FALSE(decoded(""));
   Random random(3);
-  for (int n = 0; n < 20000; ++n) {
+  for (uint64_t n = 0; n < quick_or_full(1000, 20'000); ++n) {
     Model model;
     for (uint64_t k = random.below(5); k > 0; --k) change(model, random_range(random), true);
     std::string damaged = encoded(set_of(model));
