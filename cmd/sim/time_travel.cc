@@ -12,6 +12,7 @@
 #include <cstdio>
 #include <cstring>
 #include <new>
+#include <thread>
 
 #include "cmd/common/exit_code.h"
 #include "cmd/common/messages.h"
@@ -226,7 +227,9 @@ bool TimeTravel::leave_snapshot() {
                       note->is_stall()      ? "it hangs"
                       : WIFSIGNALED(status) ? ::strsignal(WTERMSIG(status))
                                             : "its process ended"));
-      const sim::RunResult crash = for_display(describe_crash(*note, status, ""));
+      // A snapshot waits on the stack of a fiber, which is too small for reading the debug information.
+      sim::RunResult crash;
+      std::jthread([&] { crash = for_display(describe_crash(*note, status, "")); }).join();
       say(fmt::format("  {}\n{}", crash.summary, indented(crash.details)));
       session_->goal = {.value = session_->event};
       session_->ending = Ending::kGoesBack;

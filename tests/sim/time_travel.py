@@ -173,6 +173,7 @@ def processes_are_few_and_end():
     os.kill(chain(session.process.pid)[-1], signal.SIGSEGV)
     require(session.stop() == here and f"the run crashed in event {here}: Seg" in session.said,
             "a crashed run goes back to the event in which it has crashed", session.said)
+    require(session.said.count("the run crashed") == 1, "no snapshot crashes while it reports the crash", session.said)
     pids = chain(session.process.pid)
     session.process.kill()
     session.process.wait(60)
