@@ -27,7 +27,7 @@
 // seconds each time, although Mneme formats with fmt. libstdc++ has these two instances, but declares them only for
 // C++20.
 #if _GLIBCXX_RELEASE == 16
-namespace std::__format {
+namespace std::__format {  // NOLINT(bugprone-std-namespace-modification): repeats declarations of libstdc++
 extern template _Sink_iter<char> __do_vformat_to<char, 1>(_Sink_iter<char>, string_view, format_context&);
 extern template _Sink_iter<wchar_t> __do_vformat_to<wchar_t, 1>(_Sink_iter<wchar_t>, wstring_view, wformat_context&);
 }  // namespace std::__format
