@@ -110,9 +110,12 @@ def test_a_subscriber_is_disconnected_before_a_gap(cluster):
         first = publish(client, 0, "first")  # returns when the node counts as silent
         publish(client, 0, "missed")
         for _ in range(40):
-            client.ask("PUBLISH", "other", "x" * 2**20)
+            client.call("PUBLISH", "other", "x" * 2**20)
         publish(client, 0, "after the gap")
-    rest = subscriber.rest()
+    try:
+        rest = subscriber.rest()
+    except TimeoutError:
+        pytest.fail(f"the subscriber stays connected, and has received {bytes(subscriber.buffer)!r}")
     assert b"after the gap" not in rest, f"a subscriber gets a message that follows a gap, after {first}"
     assert b"pong" in cache.ask("PING"), "a subscriber of invalidations stays connected"
     again = subscribed(listening, "news")
