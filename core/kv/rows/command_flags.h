@@ -98,7 +98,7 @@ using enum KeyUseFlag;
 
 // When a connection executes a command with kLocal (core/service/frontend).
 enum class LocalFlag : uint16_t {  // NOLINT(performance-enum-size): leaves room for new flags
-  kImmediate = 1 << 0,  // executed at once even between MULTI and EXEC
+  kImmediate = 1 << 0,             // executed at once even between MULTI and EXEC
   // Waits for the earlier commands of its pipeline: it shows or resets their effects, or changes which messages the
   // client gets and in which form.
   kAfterEarlier = 1 << 1,
