@@ -4,7 +4,7 @@ A client reads 100,000 keys times `--scale` with Zipf's distribution (exponent 0
 each key that it misses. `max-data` has room for about a tenth of them. Valkey gets the same requests at the same pace,
 and the memory for as many keys. Its buffers take a part of that memory, so it ends with fewer keys, which favours
 Mneme's hit rate. Hits count in the second half. The rate of SET is that of new keys at the bound, beside the same
-cluster without one.
+cluster without one. The bound has 100 bytes for each request of a turn, whatever `--scale` is.
 """
 import argparse
 import itertools
@@ -19,6 +19,7 @@ from common import Cluster, Figure, Report, Workspace, ask, free_ports, harness,
 BATCH = 200
 VALUE = "x" * 200
 ALL_KEYS = 10**9  # so nearly each SET makes a new key
+BOUNDS_MB = (1.5, 5)  # The rate depends on the bound.
 
 
 def name_of(key: int) -> str:
@@ -84,7 +85,8 @@ def compare_hits(report: Report, shards: int, policy: str, count: int) -> None:
                                    "theirs keys": int(ask(peer, "DBSIZE")[1:])}))
 
 
-def compare_rates(report: Report, shards: int, requests: int, turns: int) -> None:
+def compare_rates(report: Report, shards: int, bound_mb: float, turns: int) -> None:
+    requests = int(bound_mb * 10**6) // 100
     with Workspace() as space:
         cluster = Cluster(space, shards)
         cluster.wait_for_version()
@@ -96,13 +98,13 @@ def compare_rates(report: Report, shards: int, requests: int, turns: int) -> Non
             redis_benchmark(port, "set", 50, requests, 20, ALL_KEYS)
             measured.append(redis_benchmark(port, "set", 50, requests, 1, ALL_KEYS).rate)
         free, bounded = map(statistics.median, rates.values())
-        report.add(Figure("eviction", f"SET at the bound, shards: {shards}", "x without", bounded / free, 0.7,
+        report.add(Figure("eviction", f"SET at {bound_mb:g} MB, shards: {shards}", "x without", bounded / free, 0.7,
                           details={"ours/s": bounded}))
 
 
 def measure(report: Report, flags: argparse.Namespace) -> None:
-    for shards in (1,) if flags.published else (1, 16):
-        compare_rates(report, shards, int(50_000 * flags.scale), flags.turns)
+    for shards, bound_mb in itertools.product((1,) if flags.published else (1, 16), BOUNDS_MB):
+        compare_rates(report, shards, bound_mb, flags.turns)
     if not shutil.which("valkey-server"):
         return report.skip("eviction", "valkey-server is not on PATH")
     caches = [(1, "allkeys-lru"), (16, "allkeys-lru"), (1, "allkeys-lfu")]
