@@ -170,8 +170,6 @@ void Relay::wait_for_reason() {
       awaited = log_.is_behind() ? std::optional(log_.heard()) : std::nullopt;
       awaited_until = awaited ? now() + local_.config.heartbeat_interval / 4 : kNever;
     }
-    // With subscribers, this fiber also waits for the cluster version that has rounds.
-    if (now() >= next_round_ && subscriptions_.has_listeners()) next_round_ = now() + round_interval();
     const Instant poll_at = subscriptions_.has_listeners() ? next_round_ : kNever;
     const Instant trim_at = next_trim_;
     const Instant until = std::min({awaited_until, poll_at, trim_at});
