@@ -21,7 +21,7 @@ from sharding import warm_cluster
 from storage import field_of
 from values import CHANCE, SHORT_TURNS, below, digits, filling
 
-MOST_RATIO = 1.1
+MAX_RATIO = 1.1
 KEYS = 100_000
 MILLION = 1_000_000
 ONE_AT_A_TIME = 1
@@ -136,7 +136,7 @@ def compare_jobs(report: Report, flags: argparse.Namespace, commit: str, other: 
             pairs = [[job_microseconds(flags, side, library, push) for side in clusters] for _ in range(flags.turns)]
         ours, theirs = (statistics.median(side) for side in zip(*pairs))
         report.add(Figure("against", f"jobs: {library}", f"x CPU of {commit}", ours / theirs,
-                          0.6 if commit == "cead539" else MOST_RATIO, True, {"ours us": ours, "theirs us": theirs}))
+                          0.6 if commit == "cead539" else MAX_RATIO, True, {"ours us": ours, "theirs us": theirs}))
 
 
 def compare_instructions(report: Report, commit: str, other: str) -> None:
@@ -167,10 +167,10 @@ def measure(report: Report, flags: argparse.Namespace) -> None:
         for name in (name for name in ROWS if flags.only in name):
             pipeline, count = (ONE_AT_A_TIME, 512) if "no pipeline" in name else (PIPELINE, 4096)
             times = compare_cpu(servers, ROWS[name], (count, count), SHORT_TURNS * flags.turns, pipeline, rest=REST)
-            report.add(Figure("against", name, f"x {commit}", times.ratio(), MOST_RATIO, True, times.details()))
+            report.add(Figure("against", name, f"x {commit}", times.ratio(), MAX_RATIO, True, times.details()))
     for name in (name for name in MEMORY if flags.only in f"memory: {name}"):
         with Workspace() as space:
             servers = start_builds(space, other, MEMORY[name]())
             ours, theirs = (field_of(server.pid, "status", "VmRSS") / 1024 for server in servers)
-            report.add(Figure("against", f"memory: {name}", f"x {commit}", ours / theirs, MOST_RATIO, True,
+            report.add(Figure("against", f"memory: {name}", f"x {commit}", ours / theirs, MAX_RATIO, True,
                               {"ours MiB": ours, "theirs MiB": theirs}))

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from common import BUILD, Figure, Report, run
 
 SIZES = (3, 9, 30, 100, 300)
-MOST_PLAIN_NODES = 100  # each pipeline of plain writers is a commit over shards; with 300 nodes, that takes too long
+MAX_PLAIN_NODES = 100  # each pipeline of plain writers is a commit over shards; with 300 nodes, that takes too long
 COUNTS = ("a read, write or sync", "a byte of a client", "a byte of a peer", "an applied byte")
 FIRST_COSTS = [10_000.0, 10.0, 10.0, 20.0]
 LONE_GET = [2, 144, 0, 0]  # the counts without a pipeline; they tell the cost of a call from that of its bytes
@@ -66,7 +66,7 @@ def extend(report: Report, measured: dict[Point, float], lone_get_us: float) -> 
         costs = fit(simulate(list(measured), costs), measured, lone_get_us)
     points = [Point(nodes, shards_for(nodes), slots, test)
               for nodes in SIZES for slots in (True, False) for test in ("get", "set")
-              if slots or nodes <= MOST_PLAIN_NODES]
+              if slots or nodes <= MAX_PLAIN_NODES]
     simulated = {point: busy_us(row, costs) for point, row in simulate([*measured, *points], costs).items()}
     for name, cost in zip(COUNTS, costs):
         report.add(Figure("nodes", f"fitted cost of {name}", "ns", cost))

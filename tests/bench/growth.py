@@ -22,10 +22,10 @@ from cpu_load import CONNECTIONS, Command, Server, compare_cpu, encoded
 from values import CHANCE, below, digits, filling, start_pair
 
 SIZES = (5_000, 50_000)  # elements; a string has 40 bytes for each
-MOST_RATIO = 3
-MOST_GROWTH = 2
+MAX_RATIO = 3
+MAX_GROWTH = 2
 TURNS = 5  # more would use up the smaller values
-MOST_KVROCKS_COMMANDS = 4  # in a turn; it parses the whole document for each
+MAX_KVROCKS_COMMANDS = 4  # in a turn; it parses the whole document for each
 
 # By the key that they use, which is made anew for each case that writes. Commands after "&" restore the value, and are
 # measured too. {r}: random, below the size; {i}: counts the calls; {n}: the size; {m}: the size less 200 a call.
@@ -139,7 +139,7 @@ def microseconds(servers: list[Server], key: str, case: str, size: int) -> tuple
     CHANCE.seed(case)
     connections = 1 if len(forms) > 1 or "XSETID" in case else CONNECTIONS
     for count in (4,) if "{m}" in case else (4, 32, 256):
-        counts = count, MOST_KVROCKS_COMMANDS if key == "j" else count
+        counts = count, MAX_KVROCKS_COMMANDS if key == "j" else count
         commands = [encoded(command(i)) for i in range(count)]
         before = servers[0].cpu_seconds()
         for server, own_count in zip(servers, counts, strict=True):
@@ -171,10 +171,10 @@ def measure(report: Report, flags: argparse.Namespace) -> None:
     within = 0
     for case, (small, peer_small, large, peer_large) in times.items():
         ratios = small / peer_small, large / peer_large
-        is_within = max(ratios) <= MOST_RATIO and ratios[1] <= max(MOST_GROWTH * ratios[0], 1)
+        is_within = max(ratios) <= MAX_RATIO and ratios[1] <= max(MAX_GROWTH * ratios[0], 1)
         within += is_within
         if flags.only or flags.published or not is_within:
             unit = "x Kvrocks" if case.startswith("JSON.") else "x Valkey"
-            report.add(Figure("growth", case, unit, max(ratios), MOST_RATIO, at_most=True, details={
+            report.add(Figure("growth", case, unit, max(ratios), MAX_RATIO, at_most=True, details={
                 "ours us": f"{small:.1f}, {large:.1f}", "theirs us": f"{peer_small:.1f}, {peer_large:.1f}"}))
     report.add(Figure("growth", "cases within both bounds", "cases", within, len(times)))

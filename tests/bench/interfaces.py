@@ -20,7 +20,7 @@ from values import below, digits
 KEYS = 200_000
 VALUES = 200  # of each type and size
 SCALES = (1, 10)
-MOST_RATIO = 3
+MAX_RATIO = 3
 COMMANDS_IN_TURN = 1024
 CALL = "return redis.call(unpack(ARGV))"
 NOT_IN_SCRIPTS = {"SCAN"}  # of Mneme and Valkey, whose cursors differ
@@ -127,7 +127,7 @@ def compare(pair: Pair, interface: str, load: str, turns: int) -> Figure:
     times = [compare_cpu(servers, lambda _: (*before, *LOADS[load](scale)), (COMMANDS_IN_TURN,) * 2, turns)
              for scale in SCALES]
     details = {name: ", ".join(f"{one.details()[name]:.1f}" for one in times) for name in ("ours us", "theirs us")}
-    return Figure("interfaces", f"{load}, {interface}", "x Valkey", max(one.ratio() for one in times), MOST_RATIO,
+    return Figure("interfaces", f"{load}, {interface}", "x Valkey", max(one.ratio() for one in times), MAX_RATIO,
                   at_most=True, details=details)
 
 

@@ -22,8 +22,8 @@ from operations import HOT_KEYS, make_certificate
 from storage import KEYS_PER_MSET, pipe, write_load
 
 THREADS = ("1", "4")
-MOST_REACTOR = 0.35  # for small requests
-MOST_TOTAL = 1.25
+MAX_REACTOR = 0.35  # for small requests
+MAX_TOTAL = 1.25
 BULK_KEYS = 2_000_000
 TURNS_PER_FLAG = 2
 
@@ -50,7 +50,7 @@ class Pair:
                 (total.theirs, total.ours)[side].append((server.cpu_seconds() - before[1]) * 1e6 / commands)
         report.add(Figure("threads", f"{name}: reactor", "x one thread", reactor.ratio(), target, True,
                           reactor.details() | {"its rate here": seconds[0] / seconds[1]}))
-        report.add(Figure("threads", f"{name}: all threads", "x one thread", total.ratio(), target and MOST_TOTAL, True,
+        report.add(Figure("threads", f"{name}: all threads", "x one thread", total.ratio(), target and MAX_TOTAL, True,
                           total.details()))
 
 
@@ -113,14 +113,14 @@ def measure(report: Report, flags: argparse.Namespace) -> None:
             beyond_memory(report, space, turns)
     if flags.only in "connections":
         with Workspace() as space:
-            connections(report, pair := start_pair(space, turns), "", (MOST_REACTOR, MOST_REACTOR))
+            connections(report, pair := start_pair(space, turns), "", (MAX_REACTOR, MAX_REACTOR))
             light_loads(report, pair)
     if flags.only in "TLS":
         with Workspace() as space:
             certificate, key = make_certificate(space)
             pair = start_pair(space, turns, ["--tls-cert", certificate, "--tls-key", key, "--tls-ca", certificate,
                                              "--tls-mode", "allow"])
-            connections(report, pair, "TLS, ", (MOST_REACTOR,), "--tls-ca", certificate)
+            connections(report, pair, "TLS, ", (MAX_REACTOR,), "--tls-ca", certificate)
     if not shutil.which("valkey-server"):
         report.skip("threads", "valkey-server is not on PATH")
     elif flags.only in "Valkey":

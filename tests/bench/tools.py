@@ -14,7 +14,7 @@ from common import MNEME, ROOT, Figure, Report, Workspace, ask, run, start_node
 from storage import pipe, write_load
 from transactions import write_histories
 
-MOST_GROWTH = 15
+MAX_GROWTH = 15
 Times = Iterator[tuple[str, float]]  # of each command, in seconds
 
 
@@ -70,5 +70,5 @@ def measure(report: Report, flags: argparse.Namespace) -> None:
             with Workspace() as space:
                 times.append(dict(commands(space, scale)))
         for name, usual in times[0].items():
-            report.add(Figure("tools", name, "x at ten times", times[1][name] / usual, MOST_GROWTH, at_most=True,
+            report.add(Figure("tools", name, "x at ten times", times[1][name] / usual, MAX_GROWTH, at_most=True,
                               details={"usual s": usual, "ten times s": times[1][name]}))

@@ -5,7 +5,7 @@ import os
 import random
 from collections.abc import Iterator
 
-CLIENTS, MOST_STEPS, KEYS, APPENDS_PER_KEY = 16, 4, 10, 32
+CLIENTS, MAX_STEPS, KEYS, APPENDS_PER_KEY = 16, 4, 10, 32
 Step = tuple[str, int, int | list[int] | None]
 Event = tuple[str, int, list[Step]]  # type, client, steps
 
@@ -39,7 +39,7 @@ def events(count: int, isolated: bool) -> Iterator[Event]:
             yield "ok", client, done
         elif count:
             count -= 1
-            steps = [draw_step() for _ in range(dice.randint(1, MOST_STEPS))]
+            steps = [draw_step() for _ in range(dice.randint(1, MAX_STEPS))]
             is_stale = not isolated and count % 1000 == 0
             running[client] = steps, {key: lists.get(key, []) for _, key, _ in steps if is_stale}
             yield "invoke", client, steps
