@@ -193,6 +193,7 @@ def test_a_follower_returns_on_a_disk_without_room_for_two_states(binary, small_
     require_same_data(cluster.nodes)
     follower.terminate()
     overwrite_patiently(text_connection(leader.port), 160, keys)
+    leader = cluster.leader()  # A leader whose disk was full for a moment has handed its shard over.
     follower.start()
     eventually(follower.output, lambda log: "dropping the stale files" in log, "the follower's log")
     eventually_shown(cluster, leader, r"is catching up with shard 2: .* about \d+ s left")
