@@ -13,6 +13,8 @@
 #include "cmd/common/program_build.h"
 #include "cmd/common/safe_line.h"
 #include "cmd/common/text_layout.h"
+#include "cmd/input/text_file.h"
+#include "cmd/input/toml_file.h"
 #include "cmd/sim/case_file.h"
 #include "cmd/sim/divergence.h"
 #include "cmd/sim/guests/failure_core.h"
@@ -37,6 +39,17 @@ std::string replay_command(const SeedOutcome& o, const std::string& case_path, c
   return command;
 }
 
+// True if `system` is a command of `mneme test`, and the file is the case of another command or folder.
+bool is_case_of_another_test(const std::string& path, const sim::SystemKind& system) {
+  if (system.definition.empty()) return false;
+  const auto own = parse_toml("the test", system.definition);
+  const auto other =
+      read_text(path, kMaxCaseBytes).and_then([&](std::string text) { return parse_toml(path, std::move(text)); });
+  if (!own || !other) return false;
+  const auto differs = [&](std::string_view key) { return (*own)["test"][key] != (*other)["test"][key]; };
+  return differs("command") || differs("folder");
+}
+
 // Saves the case of a failure in the directory --out. Returns its path, or an empty string if it cannot be saved.
 std::string write_case(const sim::Recipe& recipe, const SeedOutcome& o, const SimFlags& flags) {
   Case c{.recipe = recipe,
@@ -49,7 +62,11 @@ std::string write_case(const sim::Recipe& recipe, const SeedOutcome& o, const Si
   auto expanded = recipe.options.expand(sim::Fate(o.seed));
   if (!expanded) return "";
   c.recipe.options = *expanded;
-  std::string path = fmt::format("{}/{}.case", flags.out, run_name(c.recipe));
+  const auto path_of_case = [&] { return fmt::format("{}/{}.case", flags.out, run_name(c.recipe)); };
+  // The name of a test has only the first words of its command, so several tests may share it.
+  for (int number = 2; is_case_of_another_test(path_of_case(), *recipe.system); ++number)
+    c.recipe.scenario = fmt::format("{}_{}", recipe.scenario, number);
+  std::string path = path_of_case();
   if (auto saved = save_case(path, c); !saved) {
     complain(kIo, saved.error().message);
     return "";

@@ -163,6 +163,15 @@ def faults_of_disk_reach_files(mneme, folder):
         expect(mneme, folder, USAGE, [f"{fault} cannot strike"], "true", flags=("--set", f"{fault}=1"))
 
 
+def case_of_another_command_stays(mneme, folder):
+    cases = {"exit 3": "cases/test-sh-1.case", "exit 4": "cases/test-sh_2-1.case", "exit 5": "cases/test-sh_3-1.case"}
+    for line, case in [*cases.items()] * 2:  # A command replaces its own case.
+        expect(mneme, folder, VIOLATED, [f"replay {case}"], "sh", "-c", line, flags=("--seed", "1"))
+    for line, case in cases.items():
+        expect_of(mneme, folder, VIOLATED, [line.replace("exit", "exit code")], "replay", case, **variables(folder))
+    expect_of(mneme, folder, VIOLATED, ["test-sh_2-1-small.case"], "shrink", cases["exit 4"], **variables(folder))
+
+
 run_tests(writes_are_private, ordinary_user_keeps_rights, folder_may_have_mounts, times_and_numbers_repeat,
           host_is_out_of_reach, calls_behave_as_on_linux, renames_cross_overlays, command_is_as_in_ci,
-          faults_of_disk_reach_files)
+          faults_of_disk_reach_files, case_of_another_command_stays)
