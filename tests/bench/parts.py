@@ -4,7 +4,7 @@ A part is a module with a function measure(report, flags). The module's docstrin
 measures, and with which set-up. script/bench --show prints it above the rows, so it states no result.
 
 A part with a Size is published: --write runs it at that size and with `flags.published`, for which the module may
-leave rows out. Together the published parts aim at 30 minutes on two slow cores, so a new row needs the
+leave rows out. Together the published parts must take at most 30 minutes on two slow cores, so a new row needs the
 time of another. The other parts are tools for profiling, and only print their rows.
 """
 import importlib
