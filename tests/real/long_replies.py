@@ -2,7 +2,9 @@
 have --max-memory 230mb, and may allocate 512 MiB.
 """
 
+import math
 import socket
+import time
 
 import pytest
 
@@ -13,6 +15,7 @@ MIB = 1 << 20
 LIMITS = (b"-ERR reply exceeds", b"-ERR replies exceed", b"-ERR patterns exceed")
 SCRIPT = "redis.call('incr', 'n') local s, t = string.rep('x', 1e6), {} for i = 1, 30 do t[i] = s end return t"
 END = b"+PONG\r\n"
+STALLED_CLIENT_SECONDS = 10  # A node closes a connection whose client has read nothing for so long.
 
 
 @pytest.fixture(scope="module")
@@ -36,11 +39,16 @@ def send(node, commands):
     return connection
 
 
-def receive(connection):
+def receive(connection, unread_since=math.inf):
     """Reads the replies of send() without keeping them. Returns their bytes, and the number of errors in them."""
     size, errors, rest = 0, 0, b"\r\n"
+    has_stalled = False
     while not rest.endswith(END):
         got = connection.socket.recv(MIB)
+        if size < 16 * MIB:  # Up to here, the bytes may come from the kernel's buffers, which the node does not notice.
+            has_stalled = time.monotonic() - unread_since >= STALLED_CLIENT_SECONDS
+        if not got and has_stalled:
+            break
         assert got, "the node keeps the connection"
         size += len(got)
         rest += got
@@ -106,10 +114,13 @@ def test_clients_that_do_not_read_long_replies_hold_up_no_others(node):
     assert size > 56 * MIB and errors == 0, "a reply of 56 MiB is delivered"
     idle = []
     for _ in range(12):
-        idle.append(send(node, [longest]))
-        idle[-1].socket.recv(1, socket.MSG_PEEK)
+        sent_at = time.monotonic()
+        connection = send(node, [longest])
+        connection.socket.recv(1, socket.MSG_PEEK)
+        idle.append((connection, sent_at))
     assert control.ask("ECHO", b"e" * 10_000).startswith(b"$"), "others are served while clients do not read"
-    assert 0 < sum(receive(connection)[1] for connection in reversed(idle)) < 12, "some get replies, others errors"
+    errors = sum(receive(connection, sent_at)[1] for connection, sent_at in reversed(idle))
+    assert 0 < errors < 12, "some get replies, others errors"
     assert ask(node, [longest])[1] == 0, "the memory is free again"
     size, errors = ask(node, [["DEL", "b"], ["SETRANGE", "b", 4 * MIB, "b"]] + [["GETEX", "b"]] * 200)
     assert size // (4 * MIB) == 200 - errors, f"each write has a reply or an error: {size}, {errors}"
