@@ -112,7 +112,8 @@ class KvBounds final : public RunPart {
     // A connection has a fiber that reads, one that writes, and one for each shard that its batch concerns. For each
     // peer there is a link, and each group may have a snapshot waiting for it.
     constexpr size_t kSettlingFibers = 2;  // tell the cluster of the node's password and settings, and then end
-    const size_t fibers = own_fibers(cluster_.config(n)) + kSettlingFibers +
+    // A node that shuts down closes all connections at once, and their fibers end only when they get their turn.
+    const size_t fibers = own_fibers(cluster_.config(n)) + kSettlingFibers + world_.scheduler().ready_count() +
                           world_.network().open_streams(n) * (2 + groups) + nodes_.size() * (1 + groups) +
                           usage.forwards_served + usage.loaders + commits_of(n) * (1 + groups);
     note(first_beyond(
