@@ -86,7 +86,9 @@ Result<void> Answer::answer(kv::Args args, const IndexAt& at, std::string& out) 
                       .encoded());
     return {};
   }
-  ShardSearch own(*index, at);
+  ShardSearch own(at, [this](const Nearest& nearest, const Ids& within) {
+    return index->candidates(nearest.attribute, nearest.vector, nearest.count, nearest.breadth, within);
+  });
   TRY(own.parse(args.subspan(search ? kRestAt + 1 : kRestAt), args[kPermissionsAt]));
   if (!search) {
     TRY(own.answer_without_rounds());

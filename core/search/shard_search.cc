@@ -81,9 +81,8 @@ Result<Ids> ShardSearch::matches() {
   Ids found = matches_of(query_.condition, at_.index, *at_.view.ids, pace_);
   if (query_.keys) found = found & named_in(*query_.keys, at_.index, pace_);
   found = TRY(permitted(std::move(found), permissions_, at_.index, pace_));
-  const std::optional<Nearest>& nearest = query_.nearest;
-  if (!nearest) return found;
-  return fed_.candidates(nearest->attribute, nearest->vector, nearest->count, nearest->breadth, found);
+  if (!query_.nearest) return found;
+  return candidates_(*query_.nearest, found);
 }
 
 Result<Ranking::Best> ShardSearch::rank(Ranking& ranking, const Round& round) {

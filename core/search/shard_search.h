@@ -1,6 +1,6 @@
 // One shard's work in one round of a search (query/rounds.h).
 //
-//   ShardSearch search(index, at);
+//   ShardSearch search(at, candidates);
 //   TRY(search.parse(words, permissions));
 //   const Part part = TRY(search.answer(round));
 //   search.results().append_to(out);
@@ -8,7 +8,8 @@
 // Errors are replies. All functions may suspend, and may throw what the pace or the memory does.
 #pragma once
 
-#include "core/search/fed_index.h"
+#include <functional>
+
 #include "core/search/query/hit_writer.h"
 #include "core/search/query/rounds.h"
 
@@ -19,9 +20,12 @@ namespace mneme::search {
 
 class ShardSearch {
  public:
-  // Both outlive this object.
-  ShardSearch(FedIndex& index, const IndexAt& at)
-      : fed_(index), at_(at), held_(at.source.memory), writer_(query_, at) {}
+  // Returns a subset of `within` that probably includes the nearest keys (Vectors::candidates()). May suspend.
+  using Candidates = std::function<Ids(const Nearest& nearest, const Ids& within)>;
+
+  // `at` outlives this object.
+  ShardSearch(const IndexAt& at, Candidates candidates)
+      : candidates_(std::move(candidates)), at_(at), held_(at.source.memory), writer_(query_, at) {}
 
   // `words` begin with the query. Both outlive this object.
   Result<void> parse(kv::Args words, std::string_view permissions);
@@ -40,7 +44,7 @@ class ShardSearch {
   Result<void> write_hits(Ranking& ranking, std::span<const Ranking::Ranked> hits, bool with_content);
   Result<void> read(std::span<const std::string_view> keys);
 
-  FedIndex& fed_;
+  const Candidates candidates_;
   const IndexAt& at_;
   storage::Pace& pace_ = at_.source.snapshot.pace;
   WorkingMemory::Block held_;
