@@ -196,9 +196,12 @@ void ValueCopy::build(FieldTree& tree, Order order, ElementSums sums, Heap& heap
 
 void ValueCopy::install(Table& table, const HashedKey& key) const {
   if (!head_.exists) return table.journal.erase(key, nullptr);
+  // The unit's time can be ahead of the participant's. If the key expired here, the participant could still show it to
+  // a later command.
+  const int64_t expire_at_ms = head_.expire_at_ms == 0 ? 0 : std::max(head_.expire_at_ms, table.log_time_ms() + 1);
   const uint64_t withheld = head_.withheld_size;
   if (!is_large(head_.kind) && withheld == 0)
-    return table.journal.write(key, nullptr, {head_.kind, head_.bytes, head_.expire_at_ms});
+    return table.journal.write(key, nullptr, {head_.kind, head_.bytes, expire_at_ms});
   // A withheld string appears as a large one that is a single gap.
   const Kind kind = withheld != 0 ? Kind::kLargeString : head_.kind;
   CollectionHead head =
@@ -211,7 +214,7 @@ void ValueCopy::install(Table& table, const HashedKey& key) const {
   build(fields->tree(Order::kByName), Order::kByName, head.sums, heap);
   build(fields->tree(Order::kByValue), Order::kByValue, kind == Kind::kLargeSortedSet ? head.sums : head.deadlines,
         heap);
-  table.journal.write(key, nullptr, {kind, head.encoded(), head_.expire_at_ms}, fields.release());
+  table.journal.write(key, nullptr, {kind, head.encoded(), expire_at_ms}, fields.release());
 }
 
 ElementSums ValueCopy::sums_of(Order order) const {
