@@ -279,9 +279,10 @@ mneme_library(mneme_client core/client OPTIMISE ${off_path} DEPENDS mneme_env mn
 mneme_library(mneme_backup core/backup OPTIMISE ${off_path} DEPENDS mneme_client)
 mneme_library(mneme_grammar sim/store/grammar OPTIMISE -O1 DEPENDS mneme_kv)
 mneme_library(mneme_scenarios sim/store WITHOUT "grammar/[a-z_]+" OPTIMISE -O2
-              DEPENDS mneme_run mneme_node mneme_client mneme_backup)
+              DEPENDS mneme_run mneme_node mneme_client mneme_backup mneme_grammar)
 mneme_group(mneme_scenarios drills . -O1)
 mneme_group(mneme_scenarios clients /clients/ -O1)
+mneme_group(mneme_scenarios races "/races/(arena|comparison|order|plan|race|reference|rights|vocabulary)[.]|/one_redis[.]" -O1)
 mneme_group(mneme_scenarios model "/(plan|model|cluster|audit)/" ${off_path})
 mneme_group(mneme_scenarios oracles "/oracles/(claims/)?[^/]+$|/guarded_disk[.]")
 file(GLOB script_files CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR}/sim/store/scripts sim/store/scripts/*/*.txt)

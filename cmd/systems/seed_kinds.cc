@@ -18,10 +18,11 @@ struct SeedKind {
 // The kinds without seeds run only on request, because the kind "cluster" can draw everything that they do.
 // docs/internals/DETECTION.md lists the shares.
 constexpr SeedKind kSeedKinds[] = {
-    {"cluster", 27},  {"applications"},     {"subscribers"},    {"loans"},    {"sessions"},        {"small_memory"},
-    {"backups"},      {"large_values"},     {"transactions"},   {"joined"},   {"sick", 3},         {"costly", 3},
-    {"recoveries"},   {"node_drill", 8},    {"eviction"},       {"reshards"}, {"commit_drill", 2}, {"backup_drill", 2},
-    {"log_drill", 2}, {"payload_drill", 1}, {"space_drill", 1}, {"rivals"},   {"shortcuts"},       {"repair_drill", 1},
+    {"cluster", 24},      {"race_drill", 3},  {"applications"},    {"subscribers"},     {"loans"},
+    {"sessions"},         {"small_memory"},   {"backups"},         {"large_values"},    {"transactions"},
+    {"joined"},           {"sick", 3},        {"costly", 3},       {"recoveries"},      {"node_drill", 8},
+    {"eviction"},         {"reshards"},       {"commit_drill", 2}, {"backup_drill", 2}, {"log_drill", 2},
+    {"payload_drill", 1}, {"space_drill", 1}, {"rivals"},          {"shortcuts"},       {"repair_drill", 1},
 };
 
 // Independent draws would leave a rare kind out of a hundred seeds. So each round of seeds has all kinds in their exact

@@ -14,8 +14,8 @@
 #include "core/backup/take.h"
 #include "sim/store/cluster/disks/image.h"
 #include "sim/store/drills/drills.h"
-#include "sim/store/drills/lone_node.h"
 #include "sim/store/drills/memory_bucket.h"
+#include "sim/store/drills/modelled_node.h"
 
 namespace mneme::sim {
 
@@ -52,7 +52,7 @@ class BreakingStream final : public env::Stream {
 
 class BackupDrill {
  public:
-  BackupDrill(ToolMachine& machine, LoneNode& node, const Mixer::Client& client)
+  BackupDrill(ToolMachine& machine, ModelledNode& node, const Mixer::Client& client)
       : machine_(machine), node_(node), client_(client) {}
 
   Result<void> round(uint64_t nth) {
@@ -290,7 +290,7 @@ class BackupDrill {
   }
 
   ToolMachine& machine_;
-  LoneNode& node_;
+  ModelledNode& node_;
   const Mixer::Client& client_;
   Env& env_ = client_.env;
   Caller& connection_ = client_.caller;
@@ -309,7 +309,7 @@ class BackupDrill {
 Result<void> drill_backup(ToolMachine& machine, uint64_t rounds) {
   install(machine.disk(),
           {{kBackupDirectory, std::nullopt}, {kDownloadDirectory, std::nullopt}, {LoneNode::kDirectory, std::nullopt}});
-  LoneNode node(machine);
+  ModelledNode node(machine);
   return node.run([&](const Mixer::Client& client) -> Result<void> {
     BackupDrill drill(machine, node, client);
     for (uint64_t nth = 1; nth <= rounds; ++nth) TRY(drill.round(nth));

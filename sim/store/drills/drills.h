@@ -20,6 +20,7 @@ Result<void> drill_payloads(ToolMachine& machine, uint64_t rounds);
 Result<void> drill_space(ToolMachine& machine, uint64_t rounds);
 Result<void> drill_commit(ToolMachine& machine, uint64_t rounds);
 Result<void> drill_repairs(ToolMachine& machine, uint64_t rounds);
+Result<void> drill_races(ToolMachine& machine, uint64_t rounds);
 
 // Adds a machine to the world, and runs the drills on it. `scope` is the world's.
 inline Result<void> run_drills(World& world, fiber::Scope& scope, const Tuning& tuning,
@@ -31,8 +32,8 @@ inline Result<void> run_drills(World& world, fiber::Scope& scope, const Tuning& 
   world.trace().set_aside(true);
   Result<void> result;
   for (size_t nth = 0; nth < drills.size() && result; ++nth) {
-    constexpr std::array kBySubject{drill_log,   drill_node,   drill_backup, drill_payloads,
-                                    drill_space, drill_commit, drill_repairs};
+    constexpr std::array kBySubject{drill_log,   drill_node,   drill_backup,  drill_payloads,
+                                    drill_space, drill_commit, drill_repairs, drill_races};
     machine.draw_from(drills[nth].choice);
     result = kBySubject[drills[nth].subject](machine, drills[nth].rounds);
     if (!result) result.error().message.insert(0, fmt::format("in the drill of {}: ", drills[nth].name));

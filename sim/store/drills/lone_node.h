@@ -1,5 +1,5 @@
-// A cluster of one node with a tiny cache and up to four shards, which runs in one process with its clients. A Mixer
-// judges their replies. All functions that return a Result suspend; a wrong reply is a ToolMachine::violation().
+// A cluster of one node with a tiny cache, which runs in one process with its clients. All
+// functions that return a Result suspend; a client's kCorrupt is a ToolMachine::violation().
 #pragma once
 
 #include <fmt/ranges.h>
@@ -21,7 +21,7 @@ class LoneNode {
   using Client = std::function<Result<void>(const Mixer::Client&)>;
 
   // `memory_bytes` is the value of --max-memory; 0 means no limit.
-  explicit LoneNode(ToolMachine& machine, size_t memory_bytes = 0) : machine_(machine), tuning_(machine.tuning()) {
+  LoneNode(ToolMachine& machine, uint64_t shards, size_t memory_bytes) : machine_(machine), tuning_(machine.tuning()) {
     if (machine.draw(0, 1) == 0) tuning_ = with_small_storage(tuning_, Fate(machine.draw(0, UINT32_MAX)));
     if (machine.draw(0, 3) == 0) tuning_.file_bytes = size_t{128} << machine.draw(0, 2);  // merges of many steps
     // The format fixes the size of a filter's pages, so only a wasteful filter has several.
@@ -49,20 +49,13 @@ class LoneNode {
     config_.election_timeout = 10s;  // so that what is renewed at this interval hides no lost wake-up
     config_.segment_bytes = 16 * limits::kKiB;
     config_.checkpoint_log_bytes = limits::kKiB << machine.draw(0, 2);
-    // With the older version, the node's collections are flat until one of its next starts.
-    if (const uint64_t shape = machine.draw(0, 4); shape == 0) {
-      config_.cluster_version = kLeastPeerClusterVersion;
-      config_.entry_version = first_version_with(&Rules::paged_values) - 1;
-    } else if (shape > 2) {
-      config_.shards = static_cast<uint32_t>(machine.draw(2, 4));
-    }
-    may_watch_flat_key_ = has_previous_version() && tuning_.packed_fields == 1;  // The watched hash has two fields.
-    mixer_ = new_mixer();
+    config_.shards = static_cast<uint32_t>(shards);
   }
+  virtual ~LoneNode() = default;
 
   bool has_previous_version() const { return config_.cluster_version < kClusterVersion; }
 
-  // Starts the node, compares its keys with the model, and runs the client. `kinds` and the result are those of
+  // Starts the node, and runs the client. `kinds` and the result are those of
   // ToolMachine::run().
   Result<void> run(const Client& client, uint64_t kinds = 0) {
     if (machine_.draw(0, 3) == 0) {
@@ -101,12 +94,15 @@ class LoneNode {
           return caller;
         };
         std::optional<Caller> caller;
-        auto begin = [&]() -> Result<void> { return compare({env, caller.emplace(TRY(connect())), connect}); };
+        auto attempt = [&]() -> Result<void> {
+          TRY(await_start(env, caller.emplace(TRY(connect()))));
+          return begin({env, *caller, connect});
+        };
         // Until the node has started, and keys have expired.
-        Result<void> result = begin();
+        Result<void> result = attempt();
         for (Duration pause = 10ms; is_refused(result) && pause < 30s; pause *= 2) {
           sleep_for(env, pause);
-          result = begin();
+          result = attempt();
         }
         if (result) result = client({env, *caller, connect});
         return is_corrupt(result) ? machine_.violation(result.error().message) : result;
@@ -137,40 +133,11 @@ class LoneNode {
     return is_refused(reply) ? Result<void>() : error_of(reply);  // the meta group may still be replaying its log
   }
 
-  // Whether the node may refuse a client in this way: for its memory, or a transaction with WATCH once for each split,
-  // and once after an upgrade, which converts the watched hash to pages.
-  bool excuses(const Error& error) {
-    if (error.code == ErrorCode::kNoSpace) return config_.max_memory_bytes != 0;
-    if (error.message != Mixer::kRefusal) return false;
-    return (!has_previous_version() && std::exchange(may_watch_flat_key_, false)) || splits_-- > 0;
-  }
-
-  Mixer& mixer() { return mixer_; }
-
-  Result<void> take_steps(const Mixer::Client& client, uint64_t count) {
-    // Each FLUSHDB moves its database to a higher space, and high spaces are stored in another form.
-    if (machine_.draw(0, 7) == 0 && config_.shards == 1) {
-      types::Commands flushes{Words{"SELECT", mixer_.other_database()}};
-      for (size_t left = limits::kDatabases; left > 0; --left)
-        flushes.insert(flushes.end(), {{"SET", "s", "0"}, {"FLUSHDB"}});
-      TRY(mixer_.write(client.caller, flushes));
-    }
-    for (; count > 0; --count) {
-      // Keys that are seldom used give files, merges and backups more than one step.
-      if (machine_.draw(0, 5) == 0) TRY(mixer_.write_idle_keys(client.caller));
-      mixer_.may_delay_waiters = has_split_or_lock();
-      TRY(mixer_.step(client, machine_.draw(0, UINT32_MAX)));
-      TRY(check_inside());
-      if (mixer_.is_lost()) TRY(begin_anew(client.caller));
-    }
-    return {};
-  }
-
   // A wrong sum, a stale record or an entry that has come back may never reach a reply.
   Result<void> check_inside() const {
     if (server_ == nullptr) return {};
     if (const auto wrong = recount(*server_, /*is_at_rest=*/false).finding)
-      return corrupt("{}\n{}", wrong->summary, mixer_.last_writes());
+      return corrupt("{}\n{}", wrong->summary, last_writes());
     Machine& machine = *machine_.world().find_machine(machine_.name());
     for (const auto& [group, replica] : server_->local.replicas.all()) {
       if (replica->machine().waiting()) continue;
@@ -180,16 +147,7 @@ class LoneNode {
     return {};
   }
 
- private:
-  bool has_split_or_lock() const {
-    if (server_ == nullptr) return false;
-    bool has_one = false;
-    for (const auto& [group, shard] : server_->local.map.map().shards()) has_one |= shard.operation.has_value();
-    for (const auto& [group, replica] : server_->local.replicas.all())
-      has_one |= !replica->machine().table().commits.locks.is_idle();
-    return has_one;
-  }
-
+ protected:
   // Two interruptions at the same entry of a replay halt a replica for a while. An election follows.
   void wait_for_halts(Env& env) const {
     const auto is_halted = [](const auto& one) { return one.second->halt() != nullptr; };
@@ -197,54 +155,25 @@ class LoneNode {
       sleep_for(env, config_.election_timeout);
   }
 
-  Result<void> compare(const Mixer::Client& client) {
-    Caller& caller = client.caller;
-    wait_for_halts(client.env);
+  Result<void> await_start(Env& env, Caller& caller) const {
+    wait_for_halts(env);
     if (!TRY(caller.call({"INFO", "consensus"}))
              .text.contains(fmt::format("\ncluster_version:{}", config_.cluster_version)))
       return fail(ErrorCode::kUnavailable, "the node has not founded its cluster");
     TRY(caller.call({"PING"}));  // fails until the replicas are open
-    wait_for_halts(client.env);
-    TRY(mixer_.catch_up(client));
-    // After an upgrade, reads get the current replies from the shard's first entry on.
-    if (mixer_.has_previous_version() && !has_previous_version()) TRY(caller.call({"DEL", "absent"}));
-    mixer_.set_previous_version(has_previous_version());
-    // Without the audit, the first writes meet the warming of the cache.
-    if (!mixer_.is_lost()) return machine_.draw(0, 2) == 0 ? Result<void>() : mixer_.audit(client);
-    return begin_anew(caller);
-  }
-
-  Result<void> begin_anew(Caller& caller) {
-    TRY(caller.call({"FLUSHALL"}));
-    TRY(caller.call({"SCRIPT", "FLUSH"}));
-    mixer_ = new_mixer();
-    mixer_.set_previous_version(has_previous_version());
+    wait_for_halts(env);
     return {};
   }
 
-  // Without a hash tag, the keys are in several shards.
-  Mixer new_mixer() {
-    const bool is_sharded = config_.shards > 1;
-    const std::string tag = is_sharded ? fmt::format("d{}}}", machine_.draw(0, 99)) : "{drill}";
-    return {machine_.world(),
-            tuning_,
-            library_,
-            tag,
-            machine_.draw(0, UINT32_MAX),
-            {.is_private = true,
-             .is_sharded = is_sharded,
-             .has_memory_limit = config_.max_memory_bytes != 0,
-             .has_documents = !has_previous_version()}};
-  }
+  // Called after each start, before the client, and again after a refusal.
+  virtual Result<void> begin(const Mixer::Client& /*client*/) { return {}; }
+  virtual std::string last_writes() const { return {}; }  // For the report of a failure.
 
   ToolMachine& machine_;
   Tuning tuning_;
   node::Config config_;
   node::Server* server_ = nullptr;
-  bool may_watch_flat_key_ = false;
-  int splits_ = 0;  // Splits that have not yet excused a refusal.
-  FunctionLibrary library_{machine_.world().trace(), machine_.draw(0, UINT32_MAX)};
-  Mixer mixer_ = new_mixer();
+  int splits_ = 0;  // Those that begin_split() has asked for.
 };
 
 }  // namespace mneme::sim

@@ -9,7 +9,7 @@
 
 #include "sim/store/cluster/disks/image.h"
 #include "sim/store/drills/drills.h"
-#include "sim/store/drills/lone_node.h"
+#include "sim/store/drills/modelled_node.h"
 
 namespace mneme::sim {
 
@@ -17,7 +17,7 @@ Result<void> drill_node(ToolMachine& machine, uint64_t rounds) {
   constexpr uint64_t kCallKinds = 160;        // somewhat more than one process makes
   constexpr uint64_t kMaxEvents = 1'000'000;  // The limit for one process; a few thousand are usual.
   const size_t memory_bytes = machine.draw(0, 3) == 0 ? 128 * limits::kKiB << machine.draw(0, 6) : 0;
-  LoneNode node(machine, memory_bytes);
+  ModelledNode node(machine, memory_bytes);
   install(machine.disk(), {{LoneNode::kDirectory, std::nullopt}});
   for (DiskImage strays; rounds > 0; --rounds) {
     auto take_steps = [&](const Mixer::Client& client) -> Result<void> {

@@ -265,6 +265,7 @@ constexpr PlannedDrill kPayloadDrill{PlannedDrill::kPayloads, "RESTORE", 8};
 constexpr PlannedDrill kSpaceDrill{PlannedDrill::kSpace, "a full disk", 1};
 constexpr PlannedDrill kCommitDrill{PlannedDrill::kCommit, "two-phase commit", 1};
 constexpr PlannedDrill kRepairDrill{PlannedDrill::kRepairs, "repairs under load", 1};
+constexpr PlannedDrill kRaceDrill{PlannedDrill::kRaces, "races", 3};
 
 template <const PlannedDrill& kDrill>
 class AddDrill final : public KvFault<> {
@@ -312,6 +313,8 @@ constexpr FaultKind kAimedDiskKinds[] = {
                                              "series of late messages and splits for two-phase commit alone"}),
     fault_kind<AddDrill<kRepairDrill>>(160, {"faults", "repair_drills", "", 0, 1000, 0, 0,
                                              "series of slow links and filled disks for three nodes under load"}),
+    fault_kind<AddDrill<kRaceDrill>>(
+        161, {"faults", "race_drills", "", 0, 1000, 0, 0, "series of races with any commands for a node alone"}),
 };
 
 }  // namespace

@@ -52,7 +52,7 @@ struct PlannedOperation {
 
 // See drills/drills.h.
 struct PlannedDrill {
-  enum Subject : uint8_t { kLog, kNode, kBackup, kPayloads, kSpace, kCommit, kRepairs };
+  enum Subject : uint8_t { kLog, kNode, kBackup, kPayloads, kSpace, kCommit, kRepairs, kRaces };
   Subject subject;
   std::string_view name;  // of the subject
   uint64_t rounds;

@@ -1,6 +1,8 @@
 // The description of each command. grammar.h explains the notation, and words.cc has the words and the stored data.
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "core/base/check.h"
 #include "sim/store/grammar/grammar.h"
 
@@ -193,7 +195,7 @@ SCAN 0 [MATCH $pattern] [COUNT <count>] [TYPE (string | hash | ReJSON-RL)]
 RANGE (<prefix> | <value>) ('' | <prefix>) [LIMIT <count>] [PREFIX]
 DBSIZE,RANDOMKEY
 FLUSHALL,FLUSHDB $mode
-SWAPDB 0 <database> ! index
+SWAPDB <first_database> <database> ! index
 CLUSTER/COUNTKEYSINSLOT <slot>
 CLUSTER/GETKEYSINSLOT <slot> <count>
 
@@ -288,7 +290,8 @@ CLIENT/UNBLOCK <count> [TIMEOUT | ERROR]
 ECHO,CLUSTER/KEYSLOT <value>
 PING [<value>]
 SELECT <database>
-QUIT,RESET,ASKING,READONLY,READWRITE,MONITOR
+QUIT,RESET,READONLY,READWRITE,MONITOR
+ASKING ! cluster support disabled
 WAIT <count> <wait_ms>
 WAITAOF (0 | 1) <count> <wait_ms>
 SESSION/OPEN
@@ -325,7 +328,8 @@ LATENCY/HISTOGRAM,LATENCY/RESET [(set | command | <value>)...]
 SLOWLOG/GET [<count>]
 BGSAVE [SCHEDULE]
 BGREWRITEAOF,SAVE,LASTSAVE,ROLE,TIME,CONFIG/RESETSTAT,LATENCY/DOCTOR,LATENCY/LATEST,SLOWLOG/LEN,SLOWLOG/RESET
-MEMORY/MALLOC-STATS,MEMORY/STATS,MODULE/LIST,CLUSTER/INFO,CLUSTER/MYID,CLUSTER/NODES,CLUSTER/SHARDS,CLUSTER/SLOTS
+MEMORY/MALLOC-STATS,MEMORY/STATS,MODULE/LIST
+CLUSTER/INFO,CLUSTER/MYID,CLUSTER/NODES,CLUSTER/SHARDS,CLUSTER/SLOTS ! cluster support disabled
 SENTINEL/CKQUORUM,SENTINEL/GET-MASTER-ADDR-BY-NAME,SENTINEL/MASTER (mymaster | <name>) ! No such master
 SENTINEL/REPLICAS,SENTINEL/SENTINELS,SENTINEL/SLAVES (mymaster | <name>) ! No such master
 SENTINEL/MASTERS,SENTINEL/MYID
@@ -366,6 +370,12 @@ const std::vector<Description>& descriptions() {
   if (!kAll) fmt::print(stderr, "{}\n", kAll.error().message);
   CHECK(kAll.has_value());
   return *kAll;
+}
+
+const Description& description_of(std::string_view name) {
+  const auto found = std::ranges::find(descriptions(), name, &Description::name);
+  CHECK(found != descriptions().end());
+  return *found;
 }
 
 }  // namespace mneme::sim::grammar

@@ -88,5 +88,7 @@ struct DrawnCommand {
 [[nodiscard]] Result<std::vector<Description>> parse_descriptions(std::string_view text);
 // The descriptions of all commands, in the order of commands.cc. Each row has one.
 [[nodiscard]] const std::vector<Description>& descriptions();
+// Takes the name of a row that clients may send.
+[[nodiscard]] const Description& description_of(std::string_view name);
 
 }  // namespace mneme::sim::grammar

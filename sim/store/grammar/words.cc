@@ -93,6 +93,7 @@ std::vector<WordKind> all_kinds() {
       {"wait_seconds", Role::kFixed, {"0.001"}},
       {"wait_ms", Role::kFixed, {"1"}},
       {"database", Role::kFixed, {"1", "2"}},
+      {"first_database", Role::kFixed, {"0"}},
       {"slot", Role::kFixed, {"0", "9000"}},
       {"degrees", Role::kFixed, {"1", "-20.5"}},
       {"distance", Role::kFixed, {"30000", "5"}},
@@ -113,24 +114,16 @@ std::vector<WordKind> all_kinds() {
   return kinds;
 }
 
-// The elements of a value. The first has the name m0.
-struct Elements {
-  explicit Elements(Shape shape) {
-    const size_t count = shape == Shape::kMany ? 10'000 : shape == Shape::kHeavy ? 100 : 4;
-    for (size_t nth = 0; nth < count; ++nth) {
-      const size_t bytes = shape == Shape::kHeavy ? kHeavyBytes : shape == Shape::kWide && nth == 0 ? kLongBytes : 0;
-      names.push_back(fmt::format("m{}", nth));
-      values.push_back(bytes == 0 ? std::to_string(nth) : std::to_string(nth).append(long_text(bytes)));
-    }
-    members = names;
-    for (const std::string& value : values)
-      if (value.size() > kHeavyBytes) members.push_back(value);
+Elements elements_of(Shape shape) {
+  constexpr size_t kStringBytes[] = {4, kLongBytes, 2000, kHeavyBytes};  // LCS accepts the third
+  Elements elements(shape == Shape::kMany ? 10'000 : shape == Shape::kHeavy ? 100 : 4);
+  elements.text = long_text(kStringBytes[std::to_underlying(shape)]);
+  for (size_t nth = 0; nth < elements.values.size(); ++nth) {
+    const size_t bytes = shape == Shape::kHeavy ? kHeavyBytes : shape == Shape::kWide && nth == 0 ? kLongBytes : 0;
+    if (bytes > 0) elements.members.push_back(elements.values[nth].append(long_text(bytes)));
   }
-
-  Words names;
-  Words values;
-  Words members;  // The members of sets: the names and the long values.
-};
+  return elements;
+}
 
 std::string document_of(const Elements& elements) {
   std::string array;
@@ -140,30 +133,14 @@ std::string document_of(const Elements& elements) {
                      elements.values[0]);
 }
 
-void add_values(Shape shape, size_t nth, const Elements& elements, std::vector<Words>& commands) {
-  const auto key = [&](std::string_view type) { return fmt::format("{}:{}:m{}", type, name_of(shape), nth); };
-  const auto add = [&](Words words, size_t count, const auto& words_of) {
-    for (size_t at = 0; at < count; ++at) words.append_range(words_of(at));
-    commands.push_back(std::move(words));
-  };
-  const Words& members = elements.members;
-  const size_t count = elements.names.size();
-  constexpr size_t kStringBytes[] = {4, kLongBytes, 2000, kHeavyBytes};  // LCS accepts the third
-  commands.push_back({"SET", key("string"), std::string(long_text(kStringBytes[std::to_underlying(shape)]))});
-  commands.push_back({"SET", key("number"), "7"});
-  add({"PFADD", key("sketch")}, count, [&](size_t at) { return Words{elements.names[at]}; });
-  add({"HSET", key("hash")}, count, [&](size_t at) { return Words{elements.names[at], elements.values[at]}; });
-  add({"RPUSH", key("list")}, members.size(), [&](size_t at) { return Words{members[at]}; });
-  add({"SADD", key("set")}, members.size(), [&](size_t at) { return Words{members[at]}; });
-  add({"ZADD", key("zset")}, members.size(), [&](size_t at) { return Words{std::to_string(at), members[at]}; });
-  add({"GEOADD", key("geo")}, members.size(),
-      [&](size_t at) { return Words{fmt::format("1.{}", at), "1", members[at]}; });
-  for (size_t at = 0; at < count; ++at)
-    commands.push_back({"XADD", key("stream"), fmt::format("1-{}", at), "m0", elements.values[at]});
-  commands.push_back({"XGROUP", "CREATE", key("stream"), "group", "0"});
-  commands.push_back({"XGROUP", "CREATE", key("stream"), "unread", "0"});
-  commands.push_back({"XREADGROUP", "GROUP", "group", "c0", "STREAMS", key("stream"), ">"});
-  commands.push_back({"JSON.SET", key("document"), "$", document_of(elements)});
+std::vector<Words> commands_for_stream(const std::string& key, const Elements& elements) {
+  std::vector<Words> commands;
+  for (size_t at = 0; at < elements.values.size(); ++at)
+    commands.push_back({"XADD", key, fmt::format("1-{}", at), "m0", elements.values[at]});
+  commands.push_back({"XGROUP", "CREATE", key, "group", "0"});
+  commands.push_back({"XGROUP", "CREATE", key, "unread", "0"});
+  commands.push_back({"XREADGROUP", "GROUP", "group", "c0", "STREAMS", key, ">"});
+  return commands;
 }
 
 void add_index(Shape shape, std::vector<Words>& commands) {
@@ -218,18 +195,57 @@ std::string long_prose(size_t bytes) {
   return prose;
 }
 
+Elements::Elements(size_t count) : text(long_text(count)) {
+  for (size_t nth = 0; nth < count; ++nth) {
+    names.push_back(fmt::format("m{}", nth));
+    values.push_back(std::to_string(nth));
+  }
+  members = names;
+}
+
+std::vector<Words> commands_for_value(std::string_view type, const std::string& key, const Elements& elements) {
+  if (type == "string") return {{"SET", key, elements.text}};
+  if (type == "number") return {{"SET", key, "7"}};
+  if (type == "document") return {{"JSON.SET", key, "$", document_of(elements)}};
+  if (type == "stream") return commands_for_stream(key, elements);
+  const auto adding = [&](const char* name, const Words& all, const auto& words_of) {
+    Words command{name, key};
+    for (size_t at = 0; at < all.size(); ++at) command.append_range(words_of(at, all[at]));
+    return std::vector<Words>{std::move(command)};
+  };
+  const auto alone = [](size_t, const std::string& member) { return Words{member}; };
+  if (type == "sketch") return adding("PFADD", elements.names, alone);
+  if (type == "list") return adding("RPUSH", elements.members, alone);
+  if (type == "set") return adding("SADD", elements.members, alone);
+  if (type == "hash")
+    return adding("HSET", elements.names,
+                  [&](size_t at, const std::string& name) { return Words{name, elements.values[at]}; });
+  if (type == "zset")
+    return adding("ZADD", elements.members,
+                  [](size_t at, const std::string& member) { return Words{std::to_string(at), member}; });
+  CHECK(type == "geo");
+  return adding("GEOADD", elements.members,
+                [](size_t at, const std::string& member) { return Words{fmt::format("1.{}", at), "1", member}; });
+}
+
+std::vector<Words> commands_for_scripts_and_users() {
+  return {{"SCRIPT", "LOAD", std::string(kScript)},
+          {"FUNCTION", "LOAD", std::string(kLibrary)},
+          {"ACL", "SETUSER", "user", "on", ">password", "+@all", "~*", "&*"}};
+}
+
 std::vector<Words> commands_for_data(Shape shape) {
   std::vector<Words> commands;
-  const Elements elements(shape);
+  const Elements elements = elements_of(shape);
   for (size_t nth = 0; nth < (shape == Shape::kSmall ? kSmallKeys : kLargeKeys); ++nth)
-    add_values(shape, nth, elements, commands);
+    for (const std::string_view type :
+         {"string", "number", "sketch", "hash", "list", "set", "zset", "geo", "stream", "document"})
+      commands.append_range(commands_for_value(type, fmt::format("{}:{}:m{}", type, name_of(shape), nth), elements));
   add_index(shape, commands);
   if (shape != Shape::kSmall) return commands;
   for (size_t nth = kSmallKeys; nth < kManyKeys; ++nth)
     commands.push_back({"SET", fmt::format("string:small:m{}", nth), "text"});
-  commands.push_back({"SCRIPT", "LOAD", std::string(kScript)});
-  commands.push_back({"FUNCTION", "LOAD", std::string(kLibrary)});
-  commands.push_back({"ACL", "SETUSER", "user", "on", ">password", "+@all", "~*", "&*"});
+  commands.append_range(commands_for_scripts_and_users());
   return commands;
 }
 

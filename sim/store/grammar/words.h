@@ -56,6 +56,21 @@ struct WordKind {
 // Words that all differ.
 [[nodiscard]] std::string long_prose(size_t bytes);
 
+// The content of a stored value, for any type.
+struct Elements {
+  explicit Elements(size_t count);  // Makes short elements.
+
+  std::string text;                  // The value of a string.
+  std::vector<std::string> names;    // The fields of a hash: m0, m1 and so on.
+  std::vector<std::string> values;   // One for each name.
+  std::vector<std::string> members;  // The elements of lists and sets: the names, and the values that are long.
+};
+
+// The commands that make one key. `type` is the name of a kind of key without its @, such as "hash".
+[[nodiscard]] std::vector<std::vector<std::string>> commands_for_value(std::string_view type, const std::string& key,
+                                                                       const Elements& elements);
+// The commands that make the script, the function and the user that the descriptions name.
+[[nodiscard]] std::vector<std::vector<std::string>> commands_for_scripts_and_users();
 // The commands that make the keys and the index of a shape.
 [[nodiscard]] std::vector<std::vector<std::string>> commands_for_data(Shape shape);
 
