@@ -169,7 +169,12 @@ class KvRest : public ClusterView {
       if (version)
         for (const auto& file : version->files()) used.insert(file->info().number);
     };
+    bool has_lost_node = false;
+    for (uint32_t other = 1; other <= nodes_.size(); ++other)
+      has_lost_node |= !nodes_.is_off(other) && !cluster_.is_serving(other);
     for (const auto& replica : replicas_of(n)) {
+      // For a minute, a leader keeps the log that a silent follower needs, in files of the same folder.
+      if (has_lost_node && replica->followers().retained_bytes() > 0) return 0;
       use(replica->machine().table().files());
       if (!replica->machine().table().summary()) use(replica->checkpointer().content().files);  // after FLUSHALL
     }
