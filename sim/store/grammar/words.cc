@@ -135,6 +135,7 @@ std::string document_of(const Elements& elements) {
 
 std::vector<Words> commands_for_stream(const std::string& key, const Elements& elements) {
   std::vector<Words> commands;
+  commands.reserve(elements.values.size());
   for (size_t at = 0; at < elements.values.size(); ++at)
     commands.push_back({"XADD", key, fmt::format("1-{}", at), "m0", elements.values[at]});
   commands.push_back({"XGROUP", "CREATE", key, "group", "0"});

@@ -113,12 +113,12 @@ class CommandReplay {
   Wrong compare_sample(const Reply& got) {
     Words words = command_.words;
     if (variation_.kind == Varies::kTakenSample) words[0] = "SRANDMEMBER";
-    const Reply own = execute(words);
+    Reply own = execute(words);
     if (is_null_or_error(own) || texts_in(own).size() != texts_in(got).size()) return own;
     words.clear();
     for (const std::string_view word : split_at(variation_.whole, " "))
       words.emplace_back(word == "KEY" ? command_.words[1] : word);
-    if (const Reply whole = execute(words); !is_part_of(got, whole)) return whole;
+    if (Reply whole = execute(words); !is_part_of(got, whole)) return whole;
     if (variation_.kind != Varies::kTakenSample || texts_in(got).empty()) return {};
     words = {"SREM", command_.words[1]};
     words.append_range(texts_in(got));
@@ -131,7 +131,7 @@ class CommandReplay {
     if (command_.keys.empty() && unit_.way == Way::kAlone) return {};
     Words words = command_.words;
     words.append_range(Words{"COUNT", "1000000"});
-    const Reply whole = execute(words);
+    Reply whole = execute(words);
     if (whole.elements.size() != 2 || got.elements.size() != 2) return whole;
     const bool is_last = got.elements[0].text == "0";
     const bool fits =

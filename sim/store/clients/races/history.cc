@@ -57,6 +57,7 @@ std::string shown(const protocol::Reply& reply) {
   if (reply.kind == Kind::kError) return "-" + escaped(reply.text);
   if (reply.kind < Kind::kArray) return '"' + abridged(escaped(reply.text), kMaxBytes / 4) + '"';
   std::vector<std::string> elements;
+  elements.reserve(reply.elements.size());
   for (const protocol::Reply& element : reply.elements) elements.push_back(shown(element));
   return fmt::format("[{}]", abridged(fmt::to_string(fmt::join(elements, " ")), kMaxBytes));
 }
