@@ -57,7 +57,7 @@ Result<Reply> receive_copy(Caller& caller, const PlannedUnit& unit) {
     return reply;
   }
   TRY(caller.receive("MULTI", {}));
-  std::optional<std::string> refusal;  // That of a queued command.
+  std::optional<std::string> refusal;  // Set if the node has refused to queue a command.
   for (const Command& command : unit.commands) {
     const Result<Reply> queued = caller.receive(command.words[0], kAnyReply);
     if (!queued && !is_refused(queued)) return queued;
